@@ -1,8 +1,9 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Checks that the client does each thing in one way.
-@Suite struct ClientRulesTests {
+@Suite(.exclusive) struct ClientRulesTests {
     /// Code that only some files may contain.
     struct Ban: CustomTestStringConvertible {
         var pattern: String

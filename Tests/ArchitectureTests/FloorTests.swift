@@ -1,9 +1,10 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Checks that a file of the node uses only its own floor and those below. `scripts/check-floors` lets the compiler
 /// confirm that, which also covers the members of extensions.
-@Suite struct FloorTests {
+@Suite(.exclusive) struct FloorTests {
     /// The folders, from the bottom up.
     static let floors = ["Base", "Replication", "Serving", "Duties", "Program"]
 

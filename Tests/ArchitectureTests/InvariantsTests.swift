@@ -1,9 +1,10 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Comments cite rules by number, and two pages name the code and the tests of each rule. These tests fail if such a
 /// reference becomes invalid.
-@Suite struct InvariantsTests {
+@Suite(.exclusive) struct InvariantsTests {
     private struct Page {
         let rules: [Substring]
         /// The names that the page links to, with the paths of their files.

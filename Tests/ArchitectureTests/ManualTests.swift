@@ -1,8 +1,9 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Checks the layout of the manual, and its links.
-@Suite struct ManualTests {
+@Suite(.exclusive) struct ManualTests {
     private static let forContributors = ["architecture", "invariants", "progress", "testing", "changing-the-protocol"]
 
     private static func pages() throws -> [String] {

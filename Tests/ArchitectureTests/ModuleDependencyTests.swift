@@ -1,8 +1,9 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Compares the imports of every file with the allowed dependencies between modules.
-@Suite struct ModuleDependencyTests {
+@Suite(.exclusive) struct ModuleDependencyTests {
     /// For each module, the modules that it may import, in addition to those in `platform`.
     static let allowed: [String: Set<String>] = [
         "DqliteWire": [],

@@ -1,8 +1,9 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Checks that each thing is done in one way.
-@Suite struct OneWayTests {
+@Suite(.exclusive) struct OneWayTests {
     struct Ban: Sendable, CustomTestStringConvertible {
         /// A regular expression for code without its comments.
         var pattern: String

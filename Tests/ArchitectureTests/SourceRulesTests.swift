@@ -1,8 +1,9 @@
 import Foundation
+import TestTraits
 import Testing
 
 /// Checks rules that the compiler does not enforce.
-@Suite struct SourceRulesTests {
+@Suite(.exclusive) struct SourceRulesTests {
     static let folders = ["Sources", "Generator", "Tests", "Examples", "Benchmarks"]
 
     static func handwrittenFiles() throws -> [String] {
@@ -29,6 +30,14 @@ import Testing
                     context.contains { $0.contains("//") },
                     "\(file):\(index + 1) needs a comment that says why this is safe")
             }
+        }
+    }
+
+    @Test func suitesAreExclusive() throws {
+        for file in try Self.handwrittenFiles() where file.hasSuffix("Tests.swift") {
+            let lines = try Repository.lines(of: file)
+            let suites = lines.count { $0.has("Tests") && $0.contains(/(struct|class) \w+Tests\b/) }
+            #expect(lines.count { $0.has(".exclusive") } >= suites, "each suite in \(file) needs the trait `exclusive`")
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 
 /// Runs the pager's test programs briefly. If a check fails, the program prints a message and aborts the process.
 /// `scripts/test-pager` runs the programs for longer, under sanitizers, and with planted defects.
-@Suite(.realTime("threads that race"), .serialized) struct CReplicaPagerTests {
+@Suite(.exclusive, .realTime("threads that race"), .serialized) struct CReplicaPagerTests {
     /// Calls `body` with the path of a temporary directory for the program's databases.
     private func withDirectory(_ body: (String) -> CInt) throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: "pager-\(UUID().uuidString)")

@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import demo
 
-struct FailoversTests {
+@Suite(.exclusive) struct FailoversTests {
     private func ms(_ number: Int) -> Duration { .milliseconds(number) }
 
     @Test func measuresFromLastRowOfOldLeaderToFirstRowOfNewLeader() {

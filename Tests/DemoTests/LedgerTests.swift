@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import demo
 
 /// Tests that the demo detects missing, duplicate, and partial writes.
-struct LedgerTests {
+@Suite(.exclusive) struct LedgerTests {
     private let one = WriteID(writer: 1, number: 1)
     private let three = WriteID(writer: 1, number: 4)
 

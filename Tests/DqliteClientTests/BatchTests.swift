@@ -1,9 +1,10 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct BatchTests {
+@Suite(.exclusive) struct BatchTests {
     @Test func statementsAreSentBeforeResponsesArrive() async throws {
         let test = try await TestConnection(.protobuf)
         async let results = test.connection.withTransaction { transaction in

@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
 /// Tests the status that follows from the reports of nodes.
-struct ClusterSurveyTests {
+@Suite(.exclusive) struct ClusterSurveyTests {
     private func summary(withProblem problem: String) throws -> String {
         try self.status { $0.problem = problem }.summary
     }

@@ -2,11 +2,12 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct ConnectionHandlerTests {
+@Suite(.exclusive) struct ConnectionHandlerTests {
     @Test func firstPacketContainsHandshakeAndRequestInDqliteEncoding() async throws {
         let test = try await TestConnection(.dqlite)
         async let result = test.connection.execute("INSERT INTO t VALUES (\(7))")

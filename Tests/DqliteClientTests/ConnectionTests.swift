@@ -3,11 +3,12 @@ import Logging
 import NIOCore
 import NIOPosix
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct ConnectionTests {
+@Suite(.exclusive) struct ConnectionTests {
     @Test(arguments: bothEncodings)
     func connectOpensDatabaseAndCloseClosesSocket(_ encoding: WireEncoding) async throws {
         try await FakeNode.with(encoding, respondsToOpen: false) { node in

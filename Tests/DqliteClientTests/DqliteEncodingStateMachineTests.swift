@@ -1,11 +1,12 @@
 import DqliteFraming
 import DqliteProtocol
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct DqliteEncodingStateMachineTests {
+@Suite(.exclusive) struct DqliteEncodingStateMachineTests {
     static func script(
         _ limits: ConnectionLimits = limits()
     ) throws -> MachineScript<DqliteEncodingStateMachine> {

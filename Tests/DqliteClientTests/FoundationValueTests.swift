@@ -2,6 +2,7 @@ import DqliteProtocol
 import Foundation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -20,7 +21,7 @@ func decoded<Decoded: DqliteDecodable>(_ value: Value, as: Decoded.Type = Decode
 
 private func decoded(_ text: String) throws -> Date { try decoded(.text(text)) }
 
-@Suite struct FoundationValueTests {
+@Suite(.exclusive) struct FoundationValueTests {
     @Test(arguments: [
         (0, "2001-01-01 00:00:00"), (-978_307_200, "1970-01-01 00:00:00"), (-1, "2000-12-31 23:59:59"),
         (-0.25, "2000-12-31 23:59:59.75"), (816_946_200.123, "2026-11-21 09:30:00.123"),

@@ -1,9 +1,10 @@
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct FragmentTests {
+@Suite(.exclusive) struct FragmentTests {
     @Test func fragmentsKeepTheirParameters() {
         let filters: [DqliteQuery] = ["a = \(2)", "b = \("x' OR 1")"]
         var query: DqliteQuery = "SELECT \(1) FROM t WHERE \(filters.joined(separator: " AND "))"

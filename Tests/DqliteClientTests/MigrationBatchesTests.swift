@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct MigrationBatchesTests {
+@Suite(.exclusive) struct MigrationBatchesTests {
     private static let statements = [
         "CREATE TABLE \"a;\" (trigger, [b;], `c;`);", " -- create trigger;\nINSERT INTO a VALUES ('it''s; é');",
         "/* ; */ create /* ; */ TEMP\ntrigger t AFTER INSERT ON a BEGIN SELECT CASE 1 WHEN 1 THEN 2 END; "

@@ -1,11 +1,12 @@
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct NestedTransactionTests {
+@Suite(.exclusive) struct NestedTransactionTests {
     struct ClosureError: Error {}
 
     @Test(arguments: bothEncodings)

@@ -1,10 +1,11 @@
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-struct PartQueueTests {
+@Suite(.exclusive) struct PartQueueTests {
     /// The reader takes parts at random times, also while a batch is being written.
     @Test(arguments: 0..<10 as Range<UInt64>) func partsKeepTheirOrder(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

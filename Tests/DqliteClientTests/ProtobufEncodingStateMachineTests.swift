@@ -1,11 +1,12 @@
 import DqliteFraming
 import DqliteProtocol
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct ProtobufEncodingStateMachineTests {
+@Suite(.exclusive) struct ProtobufEncodingStateMachineTests {
     static func script(_ limits: ConnectionLimits = limits()) -> MachineScript<ProtobufEncodingStateMachine> {
         MachineScript(ProtobufEncodingStateMachine(limits: limits), encoding: .protobuf)
     }

@@ -1,10 +1,11 @@
 import DqliteSQL
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct QueryTests {
+@Suite(.exclusive) struct QueryTests {
     @Test func interpolatedValuesBecomeParameters() {
         let name = "x'; DROP TABLE t; --"
         let missing: Int? = nil

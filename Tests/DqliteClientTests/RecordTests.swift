@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -33,7 +34,7 @@ private func books(_ titles: [String], more: Bool = false) -> Response.Body {
     .rows(RowsResponse(columns: ["title", "year"], values: titles.flatMap { [.text($0), .null] }, more: more))
 }
 
-@Suite struct RecordTests {
+@Suite(.exclusive) struct RecordTests {
     @Test(arguments: bothEncodings)
     func recordDecodesColumnsInOrder(_ encoding: WireEncoding) throws {
         let response = RowsResponse(

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteWire
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -52,7 +53,7 @@ func decodingError(_ body: () throws(DqliteDecodingError) -> Void) -> DqliteDeco
     }
 }
 
-@Suite struct RowTests {
+@Suite(.exclusive) struct RowTests {
     static let all: [Value] = [
         .integer(.min), .real(-0.5), .text("naïve"), .blob([0, 255]), .null, .text(""), .blob([]), .integer(.max),
     ]

@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct SchemaTests {
+@Suite(.exclusive) struct SchemaTests {
     private static let schema = DqliteSchema([
         .init(
             "book",

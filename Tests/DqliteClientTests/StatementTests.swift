@@ -1,10 +1,11 @@
 import DqliteProtocol
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct StatementTests {
+@Suite(.exclusive) struct StatementTests {
     @Test(arguments: bothEncodings)
     func preparedStatementRunsAndCloses(_ encoding: WireEncoding) async throws {
         let test = try await TestConnection(encoding)

@@ -2,6 +2,7 @@ import DqliteProtocol
 import Foundation
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -31,7 +32,7 @@ private func code<Decoded: DqliteDecodable>(_ value: Value, _ type: Decoded.Type
     #expect(throws: DqliteDecodingError.self, "\(value)") { try decoded(value, as: type) }?.code
 }
 
-@Suite struct StoredValueTests {
+@Suite(.exclusive) struct StoredValueTests {
     @Test(arguments: [
         "0", "1.123456789012345678", "-0.001", "1200", "59.97", "340282366920938463463374607431768211455",
         "1" + String(repeating: "0", count: 100), "0." + String(repeating: "0", count: 100) + "25",

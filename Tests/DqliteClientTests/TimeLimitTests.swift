@@ -1,9 +1,10 @@
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct TimeLimitTests {
+@Suite(.exclusive) struct TimeLimitTests {
     @Test func extremeDurationsKeepTheirDirection() {
         for duration in [Duration.seconds(-1), .seconds(Int64.min), .seconds(-1e19)] {
             #expect(TimeAmount(clamping: duration) == .zero)

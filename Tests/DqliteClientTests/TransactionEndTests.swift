@@ -1,12 +1,13 @@
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
 /// Tests how transactions end, and which outcome the client reports.
-@Suite struct TransactionEndTests {
+@Suite(.exclusive) struct TransactionEndTests {
     struct ClosureError: Error {}
 
     @Test func requestsInTransactionRequireTransaction() async throws {

@@ -1,11 +1,12 @@
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct TransactionTests {
+@Suite(.exclusive) struct TransactionTests {
     struct ClosureError: Error {}
 
     @Test(arguments: bothEncodings)

@@ -1,9 +1,10 @@
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct AddressTests {
     @Test func errorNamesEachAddressWithItsCause() async throws {
         try await Node.with { node in

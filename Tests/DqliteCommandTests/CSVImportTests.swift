@@ -1,9 +1,10 @@
 import Foundation
 import NodeProcess
+import TestTraits
 import Testing
 
 /// Imports CSV files with `dqlite sql`.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct CSVImportTests {
     private static let rows = [
         ["id": "1", "full name": "Zoë, \"Z\"; €"], ["id": "007", "full name": "two\r\nlines\t😀"],

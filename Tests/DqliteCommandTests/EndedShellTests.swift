@@ -4,7 +4,7 @@
     import TestTraits
     import Testing
 
-    @Suite(.realTime("a terminal"), .timeLimit(.minutes(5)))
+    @Suite(.exclusive, .realTime("a terminal"), .timeLimit(.minutes(5)))
     struct EndedShellTests {
         @Test func shellConnectsAgainAfterItsSessionIsEnded() async throws {
             try await Node.with { node in

@@ -2,7 +2,7 @@ import NodeProcess
 import TestTraits
 import Testing
 
-@Suite(.realTime("named pipes between programs"), .timeLimit(.minutes(2)))
+@Suite(.exclusive, .realTime("named pipes between programs"), .timeLimit(.minutes(2)))
 struct FrozenShellTests {
     /// Without heartbeats, the node would keep the lock for 60 seconds.
     @Test func suspendedShellLosesTheWriteLock() async throws {

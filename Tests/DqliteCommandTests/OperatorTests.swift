@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Runs the commands with which an operator looks at a node and sets it up.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct OperatorTests {
     private static let rows = "CREATE TABLE t (a); INSERT INTO t VALUES (zeroblob(300000)), (1); DELETE FROM t;"
 

@@ -1,8 +1,9 @@
 import Foundation
 import NodeProcess
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct QueriesTests {
     @Test(arguments: [("generate", "SELECT missing;", "no such column"), ("check", "SELECT 1;", "is stale")])
     func errorsGoToTheStandardError(_ command: String, _ sql: String, _ error: String) async throws {

@@ -1,9 +1,10 @@
 import Foundation
 import NodeProcess
+import TestTraits
 import Testing
 
 /// Runs `dqlite sql` with scripts.
-@Suite(.serialized, .timeLimit(.minutes(5)))
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(5)))
 struct ScriptTests {
     private static func inserts(_ numbers: ClosedRange<Int>) -> String {
         numbers.map { "INSERT INTO u VALUES (\($0));\n" }.joined()

@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Runs the commands of `dqlite sql` that users know from `sqlite3` and `psql`.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct ShellCommandTests {
     @Test func scriptsUseCommandsOfOtherShells() async throws {
         try await Node.with { node in

@@ -6,7 +6,7 @@
     import Testing
 
     /// Runs `dqlite sql` in a terminal.
-    @Suite(.realTime("a terminal"), .serialized, .timeLimit(.minutes(5)))
+    @Suite(.exclusive, .realTime("a terminal"), .serialized, .timeLimit(.minutes(5)))
     struct ShellTests {
         private static let endless =
             "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x FROM c) SELECT max(x) FROM c;"

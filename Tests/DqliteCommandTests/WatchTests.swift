@@ -1,10 +1,11 @@
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 /// Runs `dqlite sql --watch` with its output in a pipe.
-@Suite(.serialized, .timeLimit(.minutes(5)))
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(5)))
 struct WatchTests {
     private static let query = "SELECT * FROM t ORDER BY a; -- All rows"
 

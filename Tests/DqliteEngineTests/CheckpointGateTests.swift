@@ -1,10 +1,11 @@
 import Dispatch
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Tests that checkpoint records are written correctly while the engine closes.
-@Suite struct CheckpointGateTests {
+@Suite(.exclusive) struct CheckpointGateTests {
     @Test("closing waits for a record in progress and prevents later ones")
     func closeWaits() throws {
         let gate = CheckpointGate()

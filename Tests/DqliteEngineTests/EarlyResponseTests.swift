@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Transactions that do not wait for earlier ones until they end (rule 6).
-@Suite struct EarlyResponseTests {
+@Suite(.exclusive) struct EarlyResponseTests {
     /// Returns an engine with an uncommitted row, and a session whose open transaction has read that row.
     private func afterEarlyRead() throws -> (TestEngine, TestSession) {
         let engine = try TestEngine.holdingCommits(after: "CREATE TABLE t (a UNIQUE)") { $0.respondsEarly = true }

@@ -1,9 +1,10 @@
 import DqliteEngine
 import DqliteProtocol
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite("Random operations")
+@Suite("Random operations", .exclusive)
 struct EngineChaosTests {
     @Test(
         "each request gets exactly one response while sessions read, write, pause, and close at random",

@@ -1,11 +1,12 @@
 import DqliteProtocol
 import DqliteRaft
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Responses and commits")
+@Suite("Responses and commits", .exclusive)
 struct EngineCommitTests {
     private func engine(_ change: (inout EngineConfiguration) -> Void = { _ in }) throws -> TestEngine {
         try .holdingCommits(after: "CREATE TABLE t (a UNIQUE); INSERT INTO t VALUES (0)", change)

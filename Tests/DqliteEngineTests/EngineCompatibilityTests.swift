@@ -1,10 +1,11 @@
 import DqliteEngine
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Programs that were written for SQLite or dqlite rely on this behavior.
-@Suite("Compatibility with SQLite and dqlite")
+@Suite("Compatibility with SQLite and dqlite", .exclusive)
 struct EngineCompatibilityTests {
     @Test("a statement compiles with the current schema, in the session that changed it and in others")
     func currentSchema() throws {

@@ -2,12 +2,13 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// An engine verifies what it reads from its files (rule 44).
-@Suite("Damaged files") struct EngineDamageTests {
+@Suite("Damaged files", .exclusive) struct EngineDamageTests {
     private static let fill = """
         CREATE TABLE t (id INTEGER PRIMARY KEY, v);
         WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 2000)

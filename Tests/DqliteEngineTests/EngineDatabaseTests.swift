@@ -4,11 +4,12 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Databases")
+@Suite("Databases", .exclusive)
 struct EngineDatabaseTests {
     @Test("reads and failed writes do not create a database, but the first successful write does")
     func firstWriteCreates() throws {

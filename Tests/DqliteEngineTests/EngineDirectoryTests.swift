@@ -1,9 +1,10 @@
 import DqliteEngine
 import DqliteProtocol
 import Foundation
+import TestTraits
 import Testing
 
-@Suite("The directory of the databases")
+@Suite("The directory of the databases", .exclusive)
 struct EngineDirectoryTests {
     @Test(
         "a file system that folds names never stores two databases in one file",

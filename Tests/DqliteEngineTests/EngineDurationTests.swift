@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -12,7 +13,7 @@ import Testing
     import Darwin
 #endif
 
-@Suite("Endless statements")
+@Suite("Endless statements", .exclusive)
 struct EngineDurationTests {
     private static let endless = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT max(x) FROM n"
 

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DqliteEngine
 
-@Suite("Limits of sessions")
+@Suite("Limits of sessions", .exclusive)
 struct EngineLimitTests {
     @Test(
         "unsafe SQL functions and virtual table modules are rejected",

@@ -6,7 +6,7 @@ import Testing
 
 @testable import DqliteEngine
 
-@Suite("Limits for memory and temporary files")
+@Suite("Limits for memory and temporary files", .exclusive)
 struct EngineMemoryLimitTests {
     /// Returns a query that reads a table through `levels` common table expressions. Each doubles the work of SQLite's
     /// compiler.

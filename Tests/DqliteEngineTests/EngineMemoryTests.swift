@@ -3,11 +3,12 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Memory and checkpoints")
+@Suite("Memory and checkpoints", .exclusive)
 struct EngineMemoryTests {
     private static let hardLimit = 8 << 20
 

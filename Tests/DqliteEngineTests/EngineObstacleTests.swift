@@ -1,11 +1,12 @@
 import DqliteProtocol
 import DqliteRaft
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Committed entries that cannot be applied yet", .timeLimit(.minutes(2)))
+@Suite("Committed entries that cannot be applied yet", .exclusive, .timeLimit(.minutes(2)))
 struct EngineObstacleTests {
     /// Returns the entries of a table with this many rows of 20 KB.
     private func entries(rows: Int) throws -> [Entry] {

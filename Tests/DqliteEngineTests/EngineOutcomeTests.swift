@@ -1,11 +1,12 @@
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// The reported outcomes of writes, and the engine's state after failures and leadership changes.
-@Suite("Outcomes")
+@Suite("Outcomes", .exclusive)
 struct EngineOutcomeTests {
     private func engine(_ change: (inout EngineConfiguration) -> Void = { _ in }) throws -> TestEngine {
         try .holdingCommits(after: "CREATE TABLE t (a UNIQUE)", change)

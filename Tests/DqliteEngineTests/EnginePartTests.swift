@@ -3,11 +3,12 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Transactions in several entries", .timeLimit(.minutes(2)))
+@Suite("Transactions in several entries", .exclusive, .timeLimit(.minutes(2)))
 struct EnginePartTests {
     /// Changes about 25 pages, which are 13 parts.
     private static let insert = "INSERT INTO t VALUES (printf('%.100000c', 'x'))"

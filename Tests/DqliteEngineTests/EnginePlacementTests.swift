@@ -1,12 +1,13 @@
 import DqliteProtocol
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// An event loop runs a read itself if every instruction of the read is brief.
-@Suite("Reads on the caller's thread") struct EnginePlacementTests {
+@Suite("Reads on the caller's thread", .exclusive) struct EnginePlacementTests {
     private static func engine(_ sql: String) throws -> TestEngine {
         let engine = try TestEngine()
         try engine.session().exec(sql)

@@ -1,11 +1,12 @@
 import CDqliteSQLite
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// The first test can fail only with a library that has STAT4, as in `scripts/with-newer-sqlite`.
-@Suite("The query planner")
+@Suite("The query planner", .exclusive)
 struct EngineQueryPlannerTests {
     /// Runs a query with three parameters on an analyzed table, and returns one of its counters.
     private func counter(_ counter: Int32, of sql: String) throws -> Int32 {

@@ -1,12 +1,13 @@
 import DqliteProtocol
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Sessions share read connections.
-@Suite("Read connections")
+@Suite("Read connections", .exclusive)
 struct EngineReaderTests {
     private static let table = "CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'one'), (2, 'two')"
 

@@ -3,12 +3,13 @@ import DqliteRaft
 import DqliteThreads
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Tests what a leader says about an exactly-once write whose response was lost (rule 35).
-@Suite(.timeLimit(.minutes(2))) struct EngineReceiptTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct EngineReceiptTests {
     /// A write of a client.
     private struct Write {
         let id: WriteID

@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// A client can mark a request as part of its transaction.
-@Suite("Requests that require a transaction")
+@Suite("Requests that require a transaction", .exclusive)
 struct EngineRequiredTransactionTests {
     private func run(_ session: TestSession, _ message: some RequestMessage) throws -> CollectingSink.End {
         try session.start(message, requiresTransaction: true).waitForEnd()

@@ -1,8 +1,9 @@
 import DqliteEngine
 import DqliteProtocol
+import TestTraits
 import Testing
 
-@Suite("Rejected statements")
+@Suite("Rejected statements", .exclusive)
 struct EngineRestrictionTests {
     @Test(
         "statements that reach beyond the database or change its storage are rejected with a reason",

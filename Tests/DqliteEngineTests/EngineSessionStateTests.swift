@@ -1,11 +1,12 @@
 import DqliteProtocol
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// The state of a session's own connection must not depend on other sessions.
-@Suite("State of a session")
+@Suite("State of a session", .exclusive)
 struct EngineSessionStateTests {
     @Test("each session has its own last rowid and change counts", arguments: [WireEncoding.dqlite, .protobuf])
     func rowIDsAndCounts(encoding: WireEncoding) throws {

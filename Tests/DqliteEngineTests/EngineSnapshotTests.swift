@@ -6,7 +6,7 @@ import Testing
 @testable import DqliteEngine
 
 /// Tests the snapshots that sessions hold for live queries, and their waits for changes (rule 53).
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct EngineSnapshotTests {
     private func start(
         _ message: some RequestMessage, in session: TestSession, _ change: (inout RequestContext) -> Void

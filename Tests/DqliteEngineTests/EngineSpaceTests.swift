@@ -3,11 +3,12 @@ import DqliteProtocol
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Disk space is reserved", .timeLimit(.minutes(2)))
+@Suite("Disk space is reserved", .exclusive, .timeLimit(.minutes(2)))
 struct EngineSpaceTests {
     /// A disk whose free space the test sets.
     private final class Disk: Sendable {

@@ -1,9 +1,10 @@
 import DqliteEngine
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
-@Suite("Statements")
+@Suite("Statements", .exclusive)
 struct EngineStatementTests {
     @Test("values survive a round trip", arguments: [WireEncoding.dqlite, .protobuf])
     func roundTrip(encoding: WireEncoding) throws {

@@ -4,11 +4,12 @@ import DqliteRaft
 import DqliteThreads
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Load without a pause", .timeLimit(.minutes(2)))
+@Suite("Load without a pause", .exclusive, .timeLimit(.minutes(2)))
 struct EngineSteadyLoadTests {
     private static let checkpointPages = 32
 

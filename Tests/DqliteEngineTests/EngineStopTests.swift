@@ -4,7 +4,7 @@ import Testing
 
 @testable import DqliteEngine
 
-@Suite("Stopping, pausing, and closing", .realTime("threads that race"))
+@Suite("Stopping, pausing, and closing", .exclusive, .realTime("threads that race"))
 struct EngineStopTests {
     @Test("an interrupt ends the running statement but not the next one", arguments: [endless, endlessRows])
     func interruptStatement(sql: String) throws {

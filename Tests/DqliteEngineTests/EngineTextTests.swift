@@ -1,9 +1,10 @@
 import DqliteSQL
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Names, SQL text, and declared types")
+@Suite("Names, SQL text, and declared types", .exclusive)
 struct EngineTextTests {
     @Test("plain file names and URIs are accepted as database names")
     func acceptedNames() throws {

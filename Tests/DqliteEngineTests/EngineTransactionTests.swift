@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -12,7 +13,7 @@ import Testing
     import Darwin
 #endif
 
-@Suite("Transactions and writers")
+@Suite("Transactions and writers", .exclusive)
 struct EngineTransactionTests {
     @Test("other sessions see a transaction only after its commit")
     func isolation() throws {

@@ -1,9 +1,10 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("The write lock and finished statements")
+@Suite("The write lock and finished statements", .exclusive)
 struct EngineWriteLockTests {
     @Test("a write is committed and releases the write lock even if its result is not read")
     func unreadWrite() throws {

@@ -1,10 +1,11 @@
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Shares of threads")
+@Suite("Shares of threads", .exclusive)
 struct FairQueueTests {
     private final class Key {}
 

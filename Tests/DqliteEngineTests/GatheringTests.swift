@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Batches that wait for the transactions that are queued for the write lock.
-@Suite struct GatheringTests {
+@Suite(.exclusive) struct GatheringTests {
     /// Returns an engine in which a transaction has just ended, while each of the statements waited for its lock.
     private func afterCommit(
         before statements: [String], respondsEarly: Bool = true, time: ManualTime = ManualTime()

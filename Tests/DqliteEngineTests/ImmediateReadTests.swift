@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Callers in the same process run short reads on their own thread.
-@Suite(.realTime("threads that race")) struct ImmediateReadTests {
+@Suite(.exclusive, .realTime("threads that race")) struct ImmediateReadTests {
     @Test func compiledReadRunsOnCallingThread() throws {
         let sql = "SELECT a, b, 2.5, NULL FROM t WHERE a >= ? AND ? = 'é' ORDER BY a"
         let database = try TestDatabase(compiling: sql, [.integer(1), .text("é")])

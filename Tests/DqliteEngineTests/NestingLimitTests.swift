@@ -1,12 +1,13 @@
 import CDqliteSQLite
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// SQLite compiles nested parts of a statement recursively. A stack overflow would end the whole process, including
 /// these tests.
-@Suite("Limits for nested SQL")
+@Suite("Limits for nested SQL", .exclusive)
 struct NestingLimitTests {
     private static func additions(_ count: Int) -> String { String(repeating: "+1", count: count) }
 

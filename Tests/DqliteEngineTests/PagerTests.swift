@@ -1,10 +1,11 @@
 import CReplicaPager
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite struct PagerTests {
+@Suite(.exclusive) struct PagerTests {
     /// A checkpoint creates the file before it learns that there is no space for the first page.
     @Test func emptyFileOpensOnFullDisk() throws {
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-\(UUID().uuidString)").path

@@ -3,12 +3,13 @@ import DqliteProtocol
 import DqliteThreads
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// A checkpoint of scattered changes waits while they fit into memory.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct PostponedCheckpointTests {
     /// Updates random ones of the first `range` rows, each on a page of its own, in some databases.
     ///

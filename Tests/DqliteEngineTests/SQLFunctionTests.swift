@@ -7,7 +7,7 @@ import Testing
 @testable import DqliteEngine
 
 /// Compares the engine's versions of SQL functions with SQLite's own.
-@Suite("SQL functions")
+@Suite("SQL functions", .exclusive)
 struct SQLFunctionTests {
     /// Runs the same statement with SQLite's own functions and with the engine's.
     private final class Pair {

@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite struct SchemaTextTests {
+@Suite(.exclusive) struct SchemaTextTests {
     @Test(arguments: [
         (
             "CREATE TABLE f (a VARCHAR(9) COLLATE 'De' REFERENCES g (a), b AS ([F] /* g( */ (a)))",

@@ -1,9 +1,10 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Session state machine")
+@Suite("Session state machine", .exclusive)
 struct SessionStateMachineTests {
     typealias Machine = SessionStateMachine<Int>
 

@@ -1,12 +1,13 @@
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Tests the ledger of a follower, with entries from a real leader (rule 21).
-@Suite(.timeLimit(.minutes(2))) struct SpaceLedgerTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct SpaceLedgerTests {
     /// A disk and a log whose figures the test sets.
     private final class Disk: Sendable {
         struct State {

@@ -1,12 +1,13 @@
 import DqliteProtocol
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// A session that gets the connection of an earlier one must behave as on a new connection (rule 12).
-@Suite struct SpareWriterTests {
+@Suite(.exclusive) struct SpareWriterTests {
     private static let schema = [
         "CREATE TABLE p (a INTEGER PRIMARY KEY, previous DEFAULT (last_insert_rowid()), n)",
         "CREATE TABLE c (a REFERENCES p)",

@@ -7,7 +7,7 @@ import Testing
 
 /// Leadership is lost at random while batches are in flight. `TRIALS=1000 swift test --filter SpeculationTests` runs
 /// more trials.
-@Suite("Speculation", .serialized)
+@Suite("Speculation", .exclusive, .serialized)
 struct SpeculationTests {
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
     static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(20, full: 400)

@@ -2,12 +2,13 @@ import Dispatch
 import DqliteProtocol
 import DqliteRaft
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// An engine whose jobs run only when the test runs them.
-@Suite("An engine without threads") struct SteppedEngineTests {
+@Suite("An engine without threads", .exclusive) struct SteppedEngineTests {
     @Test("a batch is proposed again after a delay if the log's queue was full")
     func fullQueue() throws {
         let time = ManualTime()

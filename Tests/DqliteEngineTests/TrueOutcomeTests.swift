@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// A request that is reported as not committed has no effect (rule 35), and no session loses state silently (rule 12).
-@Suite struct TrueOutcomeTests {
+@Suite(.exclusive) struct TrueOutcomeTests {
     typealias Change = (inout EngineConfiguration) -> Void
 
     static let schema = """

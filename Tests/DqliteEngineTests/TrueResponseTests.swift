@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Each kind of request, after each kind of earlier request, shows only committed and current states (rule 6).
-@Suite struct TrueResponseTests {
+@Suite(.exclusive) struct TrueResponseTests {
     typealias Change = (inout EngineConfiguration) -> Void
 
     static let schema = """

@@ -1,11 +1,12 @@
 import DqliteRaft
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Threads and alarms")
+@Suite("Threads and alarms", .exclusive)
 struct WorkerPoolTests {
     final class Work: Job {
         let body: @Sendable () -> Void

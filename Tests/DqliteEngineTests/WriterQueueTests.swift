@@ -1,9 +1,10 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
-@Suite("Writer queue")
+@Suite("Writer queue", .exclusive)
 struct WriterQueueTests {
     let start = Instant.now
 

@@ -1,10 +1,11 @@
 import DqliteFiles
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares the module with Foundation, and with an array that stands for a file.
-@Suite struct FileTests {
+@Suite(.exclusive) struct FileTests {
     private func content(of path: String) throws -> [UInt8] { Array(try Data(contentsOf: URL(filePath: path))) }
 
     private func names(in path: String) throws -> [String] {

@@ -2,9 +2,10 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteWire
 import NIOCore
+import TestTraits
 import Testing
 
-@Suite struct FrameDecoderTests {
+@Suite(.exclusive) struct FrameDecoderTests {
     static let frames: [(any AnyRequestMessage, UInt8)] = [
         (LeaderRequest(), 0),
         (OpenRequest(name: "test.db", flags: 0, vfs: "volatile"), 0),

@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// The log keeps the newest cluster configuration after it has removed the entry that contained it.
-@Suite struct ConfigurationRecordTests {
+@Suite(.exclusive) struct ConfigurationRecordTests {
     private static func configuration(_ index: UInt64, term: UInt64 = 1) -> Entry {
         Entry(
             index: LogIndex(index), term: Term(term), kind: .configuration,

@@ -8,7 +8,7 @@ import Testing
 
 /// Random operations on a disk that loses, tears, and rejects writes. After each crash, the log must contain every
 /// acknowledged record, and only complete records that were written.
-@Suite struct CrashTests {
+@Suite(.exclusive) struct CrashTests {
     /// Runs the random operations of one seed.
     ///
     /// - Returns: The number of crashes.

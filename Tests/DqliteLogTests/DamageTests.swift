@@ -8,7 +8,7 @@ import Testing
 @testable import DqliteLog
 
 /// Recovery rejects a damaged log, but truncates a torn write.
-@Suite struct DamageTests {
+@Suite(.exclusive) struct DamageTests {
     /// Returns the files of a log with several segments.
     static func files(isClosed: Bool) throws -> [String: [UInt8]] {
         let disk = SimulatedDisk(seed: 5)

@@ -3,12 +3,13 @@ import DqliteWire
 import Foundation
 import LogSimulation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// The format of the files must not change.
-@Suite struct FormatTests {
+@Suite(.exclusive) struct FormatTests {
     static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Golden")
 
     /// Returns a hex dump with 16 bytes in each line. Omits lines that contain only zeros.

@@ -6,7 +6,7 @@ import Testing
 
 @testable import DqliteLog
 
-@Suite(.realTime("a real disk")) struct KilledProcessTests {
+@Suite(.exclusive, .realTime("a real disk")) struct KilledProcessTests {
     /// A process is killed repeatedly while it appends entries.
     @Test func killedProcessLosesNoReportedEntry() throws {
         let program = BuiltProgram.url("log-appender")

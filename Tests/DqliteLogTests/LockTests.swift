@@ -1,8 +1,9 @@
 import DqliteLog
 import Foundation
+import TestTraits
 import Testing
 
-@Suite struct LockTests {
+@Suite(.exclusive) struct LockTests {
     /// A child process has a duplicate of each descriptor until it has started its program.
     @Test func closedLogIsUnlockedDespiteDuplicateDescriptor() throws {
         try LogTests.withDirectory { path in

@@ -1,11 +1,12 @@
 import DqliteRaft
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
-@Suite struct LogGrowthTests {
+@Suite(.exclusive) struct LogGrowthTests {
     /// Each tenant fills a segment, and the log keeps the entries of the last two.
     @Test func tenantsThatComeAndGoLeaveNothingBehind() throws {
         try LogTests.withDirectory { path in

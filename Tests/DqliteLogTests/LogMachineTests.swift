@@ -1,12 +1,13 @@
 import DqliteFiles
 import DqliteRaft
 import LogSimulation
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// Tests individual steps of a log, on a disk that fails at chosen operations.
-@Suite struct LogMachineTests {
+@Suite(.exclusive) struct LogMachineTests {
     @Test func queuedRecordsShareOneSync() throws {
         let disk = SimulatedDisk(seed: 1)
         var log = try Harness(disk: disk, configuration: Harness.small(32768))

@@ -4,12 +4,13 @@ import Foundation
 import LogSimulation
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// Tests the log with its thread and the real file system.
-@Suite struct LogTests {
+@Suite(.exclusive) struct LogTests {
     static func withDirectory(_ body: (String) throws -> Void) throws {
         let path = FileManager.default.temporaryDirectory.appending(path: "dqlite-log-\(UUID())").path
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)

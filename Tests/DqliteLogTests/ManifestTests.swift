@@ -1,11 +1,12 @@
 import DqliteRaft
 import LogSimulation
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// A log notices files that are missing, shortened, or older than they were.
-@Suite struct ManifestTests {
+@Suite(.exclusive) struct ManifestTests {
     typealias Files = [String: [UInt8]]
 
     /// A log whose first segments were removed, and its files at an earlier time.

@@ -1,12 +1,13 @@
 import DqliteRaft
 import LogSimulation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 
 /// Reads the intact records of a damaged log.
-@Suite struct RemainsTests {
+@Suite(.exclusive) struct RemainsTests {
     static func remains(_ files: [String: [UInt8]]) throws -> (LogRemains, entries: [Entry]) {
         let disk = SimulatedDisk(seed: 1)
         disk.files = files

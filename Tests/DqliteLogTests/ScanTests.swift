@@ -8,7 +8,7 @@ import Testing
 @testable import DqliteLog
 
 /// Damage to the real files of a log, while it runs and before it starts.
-@Suite struct ScanTests {
+@Suite(.exclusive) struct ScanTests {
     static func filledLog(in path: String, archive: String? = nil) throws -> Log {
         let log = try Log(directory: path, archive: archive, configuration: LogTests.configuration())
         try log.save(HardState(term: Term(1)))

@@ -1,9 +1,10 @@
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Compares client messages with recorded requests from go-dqlite and responses from dqlite.
-@Suite struct ClientFrameTests {
+@Suite(.exclusive) struct ClientFrameTests {
     @Test func handshakeMatchesRecording() throws {
         #expect(try Fixtures.frame("9.01") == [1, 0, 0, 0, 0, 0, 0, 0])
     }

@@ -1,13 +1,14 @@
 import DqliteFuzzing
 import DqliteProtocol
 import Foundation
+import TestTraits
 import Testing
 
 /// Runs the fuzz targets on their corpus, which contains their initial inputs and interesting inputs that the fuzzer
 /// found.
 ///
 /// Set RECORD_CORPUS=1 in the environment to add the golden bytes and the recorded frames to the corpus.
-@Suite struct CorpusTests {
+@Suite(.exclusive) struct CorpusTests {
     @Test(arguments: FuzzTarget.allCases)
     func corpusRevealsNoDefect(_ target: FuzzTarget) throws {
         let folder = Fixtures.repository.appending(path: "Tests/Harnesses/Fuzz/Corpus/\(target.rawValue)")

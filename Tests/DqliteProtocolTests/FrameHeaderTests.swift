@@ -1,7 +1,8 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
-@Suite struct FrameHeaderTests {
+@Suite(.exclusive) struct FrameHeaderTests {
     @Test func headerHasDocumentedLayout() {
         let header = FrameHeader(bodyWords: 0x0403_0201, code: 5, revision: 6)
         #expect(headerBytes(header) == [1, 2, 3, 4, 5, 6, 0, 0])

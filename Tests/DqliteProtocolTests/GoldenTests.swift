@@ -3,6 +3,7 @@ import DqliteWire
 import Foundation
 import ProtobufOracle
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares the bytes of every message, in each encoding and revision, with those of earlier versions. These bytes
@@ -11,7 +12,7 @@ import Testing
 /// Each file contains a message as JSON, written by swift-protobuf, and its bytes. If a message has grown since then,
 /// another file follows, such as `Server.protobuf.2.txt`, and the newest one contains every field. Set DQLITE_RECORD=1
 /// in the environment to write missing files. Existing files are never overwritten.
-@Suite struct GoldenTests {
+@Suite(.exclusive) struct GoldenTests {
     static let records = ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1"
     static let folder = Fixtures.directory.appending(path: "golden")
 

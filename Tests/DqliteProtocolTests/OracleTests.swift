@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// Compares the encoding of random messages with that of two other protobuf implementations.
-@Suite struct OracleTests {
+@Suite(.exclusive) struct OracleTests {
     static let rounds = sized(5, full: 300)
 
     /// The other tests do not cover messages that are missing from these lists.

@@ -1,9 +1,10 @@
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Compares messages between nodes, and the structures in them, with recordings from C nodes.
-@Suite struct RaftFrameTests {
+@Suite(.exclusive) struct RaftFrameTests {
     /// Returns an edit that removes 8 meaningless bytes from a header. The generated code does not write these bytes.
     static func dropJunk(at offset: Int) -> (inout [UInt8]) -> Void {
         { bytes in

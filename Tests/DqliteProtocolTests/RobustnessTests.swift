@@ -8,7 +8,7 @@ import Testing
 
 /// Decodes truncated and damaged messages with the checks of the fuzz targets. No decoder may trap or read out of
 /// bounds, and every decoded message must encode to bytes that decode to the same message.
-@Suite struct RobustnessTests {
+@Suite(.exclusive) struct RobustnessTests {
     @Test(arguments: MessageCase.all)
     func truncatedMessagesAreSafe(_ message: MessageCase) throws {
         try self.forEachInput(message, rounds: sized(1, full: 6)) { target, input in

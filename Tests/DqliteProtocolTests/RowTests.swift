@@ -1,10 +1,11 @@
 import DqliteFuzzing
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Tests for reading rows with cursors and writing them with encoders.
-@Suite struct RowTests {
+@Suite(.exclusive) struct RowTests {
     /// Returns a result with all types and column names of different lengths.
     static func result(columns: Int, rows: Int, more: Bool = false) -> RowsResponse {
         let kinds: [Value] = [

@@ -1,10 +1,11 @@
 import DqliteFuzzing
 import DqliteProtocol
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Tests for statement parameters in both revisions, read as arrays and with cursors.
-@Suite struct TupleTests {
+@Suite(.exclusive) struct TupleTests {
     static func integers(_ count: Int) -> [Value] { (0..<count).map { .integer(Int64($0)) } }
 
     /// The counts are close to those at which the type codes need another word, and to the largest count that fits in a

@@ -1,10 +1,11 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteRaft
 
 /// The encoding of configuration entries.
-@Suite struct ConfigurationTests {
+@Suite(.exclusive) struct ConfigurationTests {
     @Test func configurationsRoundTrip() throws {
         var random = SeededRandom(seed: 7)
         for count in 0..<40 {

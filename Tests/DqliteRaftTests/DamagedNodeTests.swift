@@ -1,8 +1,9 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 /// Nodes whose databases are damaged, but whose log is intact.
-@Suite struct DamagedNodeTests {
+@Suite(.exclusive) struct DamagedNodeTests {
     /// Runs a cluster whose damaged nodes transfer leadership and replace their data, like real ones.
     private func repair(_ cluster: TestCluster) throws {
         for _ in 0..<150 {

@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Members whose data directory is lost, replaced, or restored from an old copy.
-@Suite struct DirectoryTests {
+@Suite(.exclusive) struct DirectoryTests {
     private static var empty: TestStorage { TestStorage(nil, directory: DirectoryID(rawValue: 7)) }
 
     /// Returns a cluster whose leader is node 1 and whose members all have the entry "a".

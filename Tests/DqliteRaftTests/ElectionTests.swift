@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// Elections (paper 5.2 and 5.4.1; pre-vote: thesis 9.6; votes after a restart: rule 28).
-@Suite struct ElectionTests {
+@Suite(.exclusive) struct ElectionTests {
     /// Paper 5.2: a candidate with votes from a majority becomes the leader and sends heartbeats to the others.
     @Test func majorityElectsLeader() {
         Scenario.run(

@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// The rules in figure 2 of the Raft paper, with one test for each.
-@Suite struct Figure2Tests {
+@Suite(.exclusive) struct Figure2Tests {
     /// Returns all messages that a node has sent, oldest first.
     private func responses(_ cluster: TestCluster, of id: UInt64) -> [Message] {
         cluster.sent.filter { $0.from == NodeID(id) }.map { delivery in

@@ -1,11 +1,12 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Messages that a correct node never sends. They are ignored or rejected, and never cause a trap.
-@Suite struct HostileTests {
+@Suite(.exclusive) struct HostileTests {
     private static func word(_ random: inout SeededRandom) -> UInt64 {
         switch random.next() % 8 {
         case 0: UInt64.max - random.next() % 3

@@ -5,7 +5,7 @@ import Testing
 @testable import struct DqliteRaft.Raft
 
 /// The assertions that Raft checks in debug builds.
-@Suite struct InvariantTests {
+@Suite(.exclusive) struct InvariantTests {
     #if DEBUG
         @Test(.realTime("an exit test")) func brokenInvariantEndsTheProcess() async {
             let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {

@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Leases (thesis 6.4.1; rule 28).
-@Suite struct LeaseTests {
+@Suite(.exclusive) struct LeaseTests {
     static let settings = RaftSettings()
     /// The duration of a lease: six ticks of half a second, less 10%.
     static let duration = Duration.milliseconds(2700)

@@ -1,11 +1,12 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Limits on sizes, queues, and times, and the behavior when they are reached.
-@Suite struct LimitTests {
+@Suite(.exclusive) struct LimitTests {
     private func leader(_ change: (inout RaftSettings) -> Void) -> TestCluster {
         var settings = RaftSettings()
         change(&settings)

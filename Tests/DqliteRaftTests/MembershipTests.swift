@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// Configuration changes (thesis 4.1 to 4.3) and leadership transfers (thesis 3.10).
-@Suite struct MembershipTests {
+@Suite(.exclusive) struct MembershipTests {
     /// Thesis 4.2.1: a new member starts as a spare and catches up before it becomes a voter.
     @Test func newMemberCatchesUpBeforeVoting() {
         Scenario.run(

@@ -3,7 +3,7 @@ import TestSupport
 import TestTraits
 import Testing
 
-@Suite struct RaftGrowthTests {
+@Suite(.exclusive) struct RaftGrowthTests {
     /// Messages are always in flight, and no time passes, so the leader remembers as many heartbeat rounds as it can.
     @Test(.fullSizeOnly) func nothingGrowsWithoutQuietMoment() throws {
         var settings = RaftSettings()

@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Runs the fuzz target for Raft on random inputs, and on those that the fuzzer has found.
-@Suite struct RaftRunTests {
+@Suite(.exclusive) struct RaftRunTests {
     @Test func randomInputsRevealNoDefect() throws {
         var random = SeededRandom(seed: 1)
         for _ in 0..<sized(300, full: 3000) {

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// Linearizable reads with a read index (thesis 6.4).
-@Suite struct ReadIndexTests {
+@Suite(.exclusive) struct ReadIndexTests {
     /// If a majority responds to a heartbeat that was sent after the read arrived, there was no newer leader when the
     /// read arrived.
     @Test func majorityConfirmsReads() {

@@ -1,5 +1,6 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import enum DqliteRaft.Quorum
@@ -7,7 +8,7 @@ import Testing
 @testable import struct DqliteRaft.RaftLog
 
 /// Compares quorums and the log with simple reference implementations.
-@Suite struct ReferenceTests {
+@Suite(.exclusive) struct ReferenceTests {
     /// The reference tries all indexes, and returns the highest one that more than half of the voters have reached.
     @Test func quorumsMatchReference() {
         var random = SeededRandom(seed: 11)

@@ -1,8 +1,9 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 /// A standby takes the place of an absent voter.
-@Suite struct ReplacementTests {
+@Suite(.exclusive) struct ReplacementTests {
     /// Returns a cluster with the voters 1 to 5 and the standby 6. Node 1 leads.
     private static func cluster() -> TestCluster {
         let cluster = TestCluster()

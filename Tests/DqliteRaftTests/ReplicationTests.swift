@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// Replication, including slow disks (paper 5.3 and 5.4.2).
-@Suite struct ReplicationTests {
+@Suite(.exclusive) struct ReplicationTests {
     /// Paper 5.3: an entry that is durable on a majority is committed, and all nodes apply it in order.
     @Test func majorityCommitsEntries() {
         Scenario.run(

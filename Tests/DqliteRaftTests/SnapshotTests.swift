@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Snapshots (paper, figure 13), and logs that start after a snapshot.
-@Suite struct SnapshotTests {
+@Suite(.exclusive) struct SnapshotTests {
     /// Returns a cluster whose third node needs entries that the leader's log no longer has.
     private func lagging() throws -> TestCluster {
         var settings = RaftSettings()

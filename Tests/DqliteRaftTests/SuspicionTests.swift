@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
 
 /// Elections after the leader has refused a connection (rule 64).
-@Suite struct SuspicionTests {
+@Suite(.exclusive) struct SuspicionTests {
     /// With heartbeats every 100 ms, a lease needs 100 ms * 10 / 9, and gets a margin of 25 ms.
     static let promise = Duration.microseconds(136_111)
 

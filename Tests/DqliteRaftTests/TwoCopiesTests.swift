@@ -1,8 +1,9 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 /// In a cluster of three or more voters, no combination of faults leaves a leader that commits alone (rule 46).
-@Suite struct TwoCopiesTests {
+@Suite(.exclusive) struct TwoCopiesTests {
     enum Fault: CaseIterable { case damaged, lost, restored, replaced }
 
     /// Returns a cluster with one standby after the voters. Node 1 leads, and all members have the entry "a".

@@ -1,4 +1,5 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import struct DqliteRaft.Raft
@@ -46,7 +47,7 @@ extension TestCluster {
 }
 
 /// Directories that were restored from an old copy, and the nodes that have seen them in a later state.
-@Suite struct WitnessTests {
+@Suite(.exclusive) struct WitnessTests {
     /// Returns a cluster without a leader. Node 3 has seen "b" on the restored node, but lacks "c". The other node has
     /// both, and is down.
     private static func cluster(restoring id: UInt64) throws -> TestCluster {

@@ -2,12 +2,13 @@ import CDqliteSQLite
 import DqliteSQL
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares the tokenizer with SQLite. `Tests/CClient/tokens.c` does the same for C, with the same table.
 ///
 /// Each line of `statements.txt` is a valid statement, in which `¶` stands for a line feed. The first is the schema.
-@Suite struct StatementTableTests {
+@Suite(.exclusive) struct StatementTableTests {
     /// What SQLite says about the first statement of a text.
     struct Compiled {
         var end = 0

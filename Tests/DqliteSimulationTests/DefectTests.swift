@@ -1,4 +1,5 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteSimulation
@@ -7,7 +8,7 @@ import Testing
 /// `scripts/simulate --defects` covers all of them.
 ///
 /// The tests run one at a time to leave processor cores for other tests.
-@Suite(.serialized) struct DefectTests {
+@Suite(.exclusive, .serialized) struct DefectTests {
     @Test(
         arguments: [
             .syncsNothing, .forgetsVotes, .pagesBeforeIntent, .opensBeforeIntent, .doneBeforeSync, .keepsIdentity,

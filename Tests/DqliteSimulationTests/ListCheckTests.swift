@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import DqliteSimulation
 
 /// Histories that the list check accepts or rejects.
-@Suite struct ListCheckTests {
+@Suite(.exclusive) struct ListCheckTests {
     private static let key = ListKey(list: 0, generation: 0)
     private static let other = ListKey(list: 1, generation: 0)
 

@@ -1,10 +1,11 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteSimulation
 
 /// Tests that faults of the simulated network affect links between different nodes.
-@Suite struct NetworkTests {
+@Suite(.exclusive) struct NetworkTests {
     @Test func pairPartitionSeparatesTheLeaderFromOneOtherNode() {
         for seed in 1...20 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)

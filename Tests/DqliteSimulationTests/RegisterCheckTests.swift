@@ -1,10 +1,11 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteSimulation
 
 /// Compares the register check with an exhaustive search of all orders, as in the algorithm of Wing and Gong.
-@Suite struct RegisterCheckTests {
+@Suite(.exclusive) struct RegisterCheckTests {
     struct Operation: Hashable {
         var value: UInt64
         var isWrite: Bool

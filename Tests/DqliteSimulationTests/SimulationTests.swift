@@ -1,13 +1,14 @@
 import DqliteLog
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteSimulation
 
 /// Simulated clusters with faults. Set `SEED` to run a single seed, or `TRIALS` to set the number of seeds.
 /// `scripts/simulate` runs many more seeds.
-@Suite(.serialized) struct SimulationTests {
+@Suite(.exclusive, .serialized) struct SimulationTests {
     static func variable(_ name: String) -> UInt64? { ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } }
 
     static func run(_ seed: UInt64, duration: Int, usesEngine: Bool) -> Trial.Result {

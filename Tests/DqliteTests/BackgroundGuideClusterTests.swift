@@ -1,11 +1,12 @@
 import Dqlite
 import DqliteTesting
 import TestSupport
+import TestTraits
 import Testing
 
 // swift-format-ignore
 /// Runs the examples of docs/background.md. They are not formatted, because their lines must be those of the page.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct BackgroundGuideClusterTests {
     private let outbox = Outbox { try await Task.sleep(for: .milliseconds(20)) }
 

@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// Atomic batches (rule 65).
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct BatchTests {
     /// With the dqlite encoding, the client imitates batches, as it does for older nodes.
     enum Route: CaseIterable { case sameProcess, socket, session, imitated }

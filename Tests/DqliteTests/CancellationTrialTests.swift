@@ -13,7 +13,7 @@ import Testing
 @testable import DqliteNode
 
 /// Cancels calls at random times while other calls run.
-@Suite(.realTime("thousands of sockets"), .timeLimit(.minutes(2)))
+@Suite(.exclusive, .realTime("thousands of sockets"), .timeLimit(.minutes(2)))
 struct CancellationTrialTests {
     /// How the client reaches the node.
     enum Transport: CaseIterable {

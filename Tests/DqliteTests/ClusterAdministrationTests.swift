@@ -3,9 +3,10 @@ import DqliteNode
 import DqliteTesting
 import Logging
 import MetricsTestKit
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ClusterAdministrationTests {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

@@ -2,10 +2,11 @@ import Dqlite
 import DqliteProtocol
 import DqliteTesting
 import DqliteWire
+import TestTraits
 import Testing
 
 /// Tests that the names of the first release do what they did there. scripts/check-api tests that its programs compile.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DeprecatedTests {
     @available(*, deprecated)
     @Test func addressesHaveAHostAndAPort() {

@@ -3,11 +3,12 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import Dqlite
 
-@Suite struct DqliteConfigurationTests {
+@Suite(.exclusive) struct DqliteConfigurationTests {
     @Test func nodeRunsAloneWithoutSettings() {
         let configuration = DqliteConfiguration(variables: ["PATH": "/bin"])
         #expect(configuration.problem == nil)

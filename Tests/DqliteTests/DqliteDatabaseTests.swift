@@ -4,9 +4,10 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DqliteDatabaseTests {
     private static let migrations = DqliteMigrations([
         DqliteMigration("0001_create_book", sql: "CREATE TABLE book (title TEXT NOT NULL UNIQUE)")

@@ -2,12 +2,13 @@ import Dqlite
 import Logging
 import ServiceLifecycle
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
 /// Tests requests to the node in the same process, which use no socket.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct EmbeddedNodeTests {
     private static let endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n"
 

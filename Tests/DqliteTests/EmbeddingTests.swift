@@ -11,7 +11,7 @@ import TestTraits
 import Testing
 
 /// Tests how a program connects a node to its own sockets and state.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct EmbeddingTests {
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

@@ -1,10 +1,11 @@
 import Dqlite
 import DqliteTesting
 import Foundation
+import TestTraits
 import Testing
 
 /// The description of an error has the words of the library, and neither values nor SQL.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ErrorDescriptionTests {
     private struct Leak: Error, CustomStringConvertible { let description = "leaks 4711" }
 

@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// Tests that a program behaves the same wherever it runs.
-@Suite(.timeLimit(.minutes(4)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(4)), .serialized)
 struct EveryCopyTests {
     enum Place: CaseIterable { case alone, leader, follower, remote }
 

@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Tests what a program can do with `DqliteTestCluster`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct FailoverTests {
     private static let migrations = DqliteMigrations([
         DqliteMigration("0001_create_book", sql: "CREATE TABLE book (title TEXT NOT NULL)")

@@ -2,7 +2,7 @@ import Dqlite
 import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct FirstLeaderClusterTests {
     /// The other copies may still be joining, and may have heard of the cluster only from its first leader.
     @Test(arguments: sized([20, 100], full: [0, 20, 50, 100, 200, 400]))

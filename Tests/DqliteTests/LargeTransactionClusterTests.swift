@@ -9,7 +9,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests migrations and imports that do not fit into one entry of the log.
-@Suite(.serialized, .timeLimit(.minutes(3)))
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(3)))
 struct LargeTransactionClusterTests {
     private static func fill(rows: Int) -> String {
         """

@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// Tests `whileLeading`, and the calls of other copies, through temporary errors and planned changes of the leader.
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.exclusive, .timeLimit(.minutes(1)))
 struct LeaderWorkClusterTests {
     private final class Counter: Sendable {
         private let value = Atomic(0)

@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 /// Tests live queries (rule 53), and closures that run on the leader.
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct LiveQueryClusterTests {
     private final class Counter: Sendable { let value = Atomic(0) }
 

@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Tests the guarantees of local reads (rule 52).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct LocalReadClusterTests {
     /// With this lag, only the other guarantees make a read wait.
     private static let patient = DqliteCallOptions.ReadConsistency.local(maximumLag: .seconds(3600))

@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// Tests writes and transactions on connections that break or freeze at a chosen request.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct LostResponseTests {
     enum Fault: CaseIterable {
         case requestLost, responseLost

@@ -5,6 +5,7 @@ import Foundation
 import Logging
 import ServiceLifecycle
 import TestSupport
+import TestTraits
 import Testing
 
 /// Stands for the generated code.
@@ -18,7 +19,7 @@ private enum Migrations {
 }
 
 /// Runs the Swift examples of `docs/migrations.md`, and adopts imported databases.
-@Suite(.timeLimit(.minutes(2))) struct MigrationGuideTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct MigrationGuideTests {
     private static let imported = "CREATE TABLE book (title TEXT); INSERT INTO book VALUES ('imported')"
 
     private static func withClient(_ body: (DqliteClient) async throws -> Void) async throws {

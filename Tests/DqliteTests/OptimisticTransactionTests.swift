@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Transactions that read without the write lock (rule 69).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct OptimisticTransactionTests {
     private struct Stop: Error, Equatable { var balance: Int }
 

@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 /// Runs the outbox of docs/background.md through all kinds of faults.
-@Suite(.timeLimit(.minutes(20)))
+@Suite(.exclusive, .timeLimit(.minutes(20)))
 struct OutboxClusterTests {
     private enum Fault: CaseIterable {
         case transfer, lock, kill, restart, freeze

@@ -9,7 +9,7 @@ import Testing
 /// More writes than a database can run. Each holds the lock for 20 ms, and has a timeout of 2 seconds.
 ///
 /// In real time, the machine decides how many calls succeed. The stored rows must still agree with their outcomes.
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct OverloadTests {
     private func withCrowd(_ body: (Crowd, DqliteDatabase) async throws -> Void) async throws {
         try await DqliteTestCluster.withDatabases { cluster in

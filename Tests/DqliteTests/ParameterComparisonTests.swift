@@ -2,10 +2,11 @@ import DqliteTesting
 import Foundation
 import Logging
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares parameters that are text in SQLite with what SQL computes, or finds in JSON.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ParameterComparisonTests {
     private func withAmounts(_ body: (DqliteClient) async throws -> Void) async throws {
         let setup = """

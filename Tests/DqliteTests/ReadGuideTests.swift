@@ -1,11 +1,12 @@
 import Dqlite
 import ServiceLifecycle
 import TestSupport
+import TestTraits
 import Testing
 
 // swift-format-ignore
 /// Runs the examples of docs/reads.md. They are not formatted, because their lines must be those of the page.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ReadGuideTests {
     @Test func pageShowsOnlyExamplesOfThisFile() throws {
         let page = try DocumentationPage("docs/reads.md")

@@ -1,9 +1,10 @@
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ReadmeTests {
     /// `scripts/test-start` compiles the code of docs/start.md.
     @Test func allCodeIsCompiled() throws {

@@ -2,10 +2,11 @@ import Dqlite
 import DqliteTesting
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// A fixed live query runs in the client only for changes that concern it (rule 53).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct ResultCheckTests {
     private final class Counts: Sendable {
         let runs = Atomic(0)

@@ -5,9 +5,10 @@ import DqliteTesting
 import Foundation
 import Logging
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ServerStoreTests {
     private static let servers = [
         DqliteServer(id: 0x2dc1_7185_8c31_55be, address: .hostname("10.0.0.1", port: 9001)),

@@ -4,11 +4,12 @@ import Foundation
 import Logging
 import ServiceLifecycle
 import TestSupport
+import TestTraits
 import Testing
 
 // swift-format-ignore
 /// Runs the examples of docs/services.md. They are not formatted, because their lines must be those of the page.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ServiceGuideTests {
     @Test func pageShowsOnlyExamplesOfThisFile() throws {
         let page = try DocumentationPage("docs/services.md")

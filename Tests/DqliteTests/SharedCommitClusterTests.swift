@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Transactions that share commits (rule 6), and elections after a leader has died (rule 64).
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SharedCommitClusterTests {
     private struct Seen: Error { var count: Int }
 

@@ -1,10 +1,11 @@
 import DqliteTesting
 import Foundation
 import Logging
+import TestTraits
 import Testing
 
 /// The node says whether a statement has ended its transaction. With the dqlite encoding, the tokens of the SQL do.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct StatementEndTests {
     typealias Encoding = DqliteConnectionConfiguration.Encoding
 

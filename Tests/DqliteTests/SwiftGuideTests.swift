@@ -2,11 +2,12 @@ import DqliteNode
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 // swift-format-ignore
 /// Runs the examples of three pages. They are not formatted, because their lines must be those of the pages.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SwiftGuideTests {
     @Test(arguments: ["docs/swift.md", "docs/transactions.md", "docs/values.md"])
     func pageShowsOnlyExamplesOfThisFile(path: String) throws {

@@ -1,10 +1,11 @@
 import DqliteTesting
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-struct TaskExecutorTests {
+@Suite(.exclusive) struct TaskExecutorTests {
     @Test(.timeLimit(.minutes(1))) func taskStaysOnTheEventLoopOfTheSocket() async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in
             let loop = try await client.withConnection { $0.link.eventLoop }

@@ -2,10 +2,11 @@ import CoreMetrics
 import DqliteTesting
 import InMemoryTracing
 import MetricsTestKit
+import TestTraits
 import Testing
 import Tracing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct TelemetryTests {
     @Test func callsCreateSpansAndMetricsWithoutValues() async throws {
         let (tracer, metrics) = (InMemoryTracer(), TestMetrics())

@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// Tests databases that a server opens for each request.
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.exclusive, .timeLimit(.minutes(1)))
 struct TenantClusterTests {
     /// The write lock is held during each request, so none of them can apply the migration itself.
     @Test func migrationOutlivesItsRequest() async throws {

@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 /// Compares `=`, `<`, and sorting in SQL with those of Swift. The differences must be those that docs/values.md lists.
-@Suite(.timeLimit(.minutes(3)))
+@Suite(.exclusive, .timeLimit(.minutes(3)))
 struct ValueComparisonTests {
     @Test(.fullSizeOnly) func manualListsAllDifferences() async throws {
         let seed = ProcessInfo.processInfo.environment["SEED"].flatMap { UInt64($0) } ?? 1

@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Tests live queries whose loops change the rows that they observe, and those that share code with transactions.
-@Suite(.timeLimit(.minutes(1)))
+@Suite(.exclusive, .timeLimit(.minutes(1)))
 struct WorkQueueClusterTests {
     @Test(.realSockets) func rowThatReturnsIsHandledAgain() async throws {
         try await DqliteTestCluster.withDatabases(migrations: Outbox.migrations) {

@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 /// Tests `write` and `read`, and running a database for the duration of a closure.
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct WriteReadClusterTests {
     private struct Refusal: Error {}
 

@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Compares a queue with a ``Backlog`` with one in which calls only time out.
-struct BacklogTests {
+@Suite(.exclusive) struct BacklogTests {
     private struct Call {
         var arrival: Double
         var work: Double

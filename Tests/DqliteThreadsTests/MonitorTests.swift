@@ -2,7 +2,7 @@ import DqliteThreads
 import TestTraits
 import Testing
 
-@Suite(.realTime("threads that race")) struct MonitorTests {
+@Suite(.exclusive, .realTime("threads that race")) struct MonitorTests {
     @Test func changeWakesWaitingThreads() {
         let baton = Monitor(0)
         // Each thread waits until the value is `turn`, and then increments the value for the next thread.

@@ -1,7 +1,8 @@
 import DqliteThreads
+import TestTraits
 import Testing
 
-@Suite struct ThreadOwnerTests {
+@Suite(.exclusive) struct ThreadOwnerTests {
     @Test func joinWaitsForThreadsAndRejectsOthers() {
         let threads = ThreadOwner()
         let state = Monitor((mayEnd: false, ended: 0))

@@ -1,7 +1,8 @@
 import DqliteWire
+import TestTraits
 import Testing
 
-@Suite struct ProtobufTests {
+@Suite(.exclusive) struct ProtobufTests {
     static func written(_ size: Int, _ body: (inout ProtobufWriter) -> Void) -> [UInt8] {
         var bytes = [UInt8](repeating: 0xaa, count: size)
         let count = bytes.withUnsafeMutableBytes { memory in

@@ -1,7 +1,8 @@
 import DqliteWire
+import TestTraits
 import Testing
 
-@Suite struct WordTests {
+@Suite(.exclusive) struct WordTests {
     /// Returns the bytes that `body` writes into `size` bytes of memory, which are initially not zero.
     static func written(_ size: Int, _ body: (inout WordWriter) -> Void) -> [UInt8] {
         var bytes = [UInt8](repeating: 0xaa, count: size)

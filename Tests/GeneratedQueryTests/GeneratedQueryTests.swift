@@ -1,13 +1,14 @@
 import DqliteTesting
 import Foundation
 import Logging
+import TestTraits
 import Testing
 
 /// Runs the functions of all golden cases on a node, and compares their results and the tables with those of plain
 /// SQLite, which runs the original statements.
 ///
 /// After the golden cases have changed, run the tests twice with `DQLITE_RECORD=1` to update the calls.
-@Suite(.timeLimit(.minutes(5))) struct GeneratedQueryTests {
+@Suite(.exclusive, .timeLimit(.minutes(5))) struct GeneratedQueryTests {
     @Test func everyFunctionHasACall() throws {
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Generated/GoldenCalls.swift")
         let text = """

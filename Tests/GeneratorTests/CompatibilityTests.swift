@@ -18,7 +18,7 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     var testDescription: String { self.title }
 }
 
-@Suite(.realTime("protoc")) struct CompatibilityTests {
+@Suite(.exclusive, .realTime("protoc")) struct CompatibilityTests {
     /// Returns an edited copy of the fixture, and the findings from comparing it with the unedited fixture.
     static func findings(after edit: SchemaEdit) throws -> (SchemaCopy, [Compatibility.Finding]) {
         let copy = try SchemaCopy(of: .fixture)

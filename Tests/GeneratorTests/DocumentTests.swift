@@ -6,7 +6,7 @@ import Testing
 
 @testable import ProtocolGenerator
 
-@Suite(.realTime("protoc")) struct DocumentTests {
+@Suite(.exclusive, .realTime("protoc")) struct DocumentTests {
     /// Returns the bytes of each message in an example from the protocol's documentation. Omits the preface, which
     /// selects the encoding.
     private func frames(_ name: String) throws -> [[UInt8]] {

@@ -3,7 +3,7 @@ import TestSupport
 import TestTraits
 import Testing
 
-@Suite(.realTime("protoc")) struct FreshnessTests {
+@Suite(.exclusive, .realTime("protoc")) struct FreshnessTests {
     /// The paths of all generated files and directories, relative to the repository's root.
     static let generated = [
         "Sources/CDqliteProtocol", "Sources/DqliteProtocol/Generated", "docs/protocol.md", "schema/Generated",

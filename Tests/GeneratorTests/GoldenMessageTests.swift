@@ -1,9 +1,10 @@
 import DqliteWire
 import GoldenMessages
+import TestTraits
 import Testing
 
 /// Tests for the code that is generated from the golden schema.
-@Suite struct GoldenMessageTests {
+@Suite(.exclusive) struct GoldenMessageTests {
     // MARK: The protobuf encoding
 
     @Test func scalarsRoundTrip() throws {

@@ -5,7 +5,7 @@ import Testing
 @testable import ProtocolGenerator
 
 /// Compares the generator's output with the golden files, which `make generate` updates.
-@Suite(.realTime("protoc")) struct GoldenRenderingTests {
+@Suite(.exclusive, .realTime("protoc")) struct GoldenRenderingTests {
     static let folder = Checkout.root.appending(path: "Tests/GoldenMessages")
     static let output = folder.appending(path: "Generated")
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import ProtocolGenerator
 
-@Suite(.realTime("protoc")) struct LockTests {
+@Suite(.exclusive, .realTime("protoc")) struct LockTests {
     @Test func recordedSchemaRoundTrips() throws {
         let schema = try SchemaCopy(of: .fixture).schema()
         let text = Lock.text(of: schema)

@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
 /// Tests that generated names follow Swift's API Design Guidelines.
-@Suite struct NamingTests {
+@Suite(.exclusive) struct NamingTests {
     @Test(arguments: [
         ("name", "name"), ("database_id", "databaseID"), ("id", "id"), ("last_insert_rowid", "lastInsertRowID"),
         ("exec_sql", "execSQL"), ("sql", "sql"), ("vfs", "vfs"), ("wal_size", "walSize"), ("main_wal", "mainWAL"),

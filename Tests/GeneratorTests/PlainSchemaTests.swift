@@ -4,7 +4,7 @@ import Testing
 
 @testable import ProtocolGenerator
 
-@Suite(.realTime("protoc")) struct PlainSchemaTests {
+@Suite(.exclusive, .realTime("protoc")) struct PlainSchemaTests {
     /// Writes the plain schema into a directory next to the copied schema. Returns the copied schema and that
     /// directory.
     private func plain(_ copy: SchemaCopy) throws -> (schema: Schema, folder: URL) {

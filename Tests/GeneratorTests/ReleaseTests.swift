@@ -5,7 +5,7 @@ import Testing
 @testable import ProtocolGenerator
 
 /// The lock decides what the Swift API contains.
-@Suite(.realTime("protoc")) struct ReleaseTests {
+@Suite(.exclusive, .realTime("protoc")) struct ReleaseTests {
     private static let released = """
         // M.
         message M {

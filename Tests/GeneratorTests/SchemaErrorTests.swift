@@ -5,7 +5,7 @@ import Testing
 @testable import ProtocolGenerator
 
 /// Tests that each error in a schema has the right position and says what to do.
-@Suite(.realTime("protoc")) struct SchemaErrorTests {
+@Suite(.exclusive, .realTime("protoc")) struct SchemaErrorTests {
     /// Returns the source of a message `M` with a comment and the given fields.
     private static func message(_ fields: String, _ option: String = "") -> String {
         "// A message.\nmessage M {\(option)\n\(fields)\n}"

@@ -7,7 +7,7 @@ import Testing
 
 /// Changes the protocol in a copy of the schema, as docs/changing-the-protocol.md describes: edit, check, generate,
 /// and use.
-@Suite(.realTime("the compiler")) struct SchemaEvolutionTests {
+@Suite(.exclusive, .realTime("the compiler")) struct SchemaEvolutionTests {
     /// Runs `scripts/check-schema` on a copy.
     private func check(_ copy: SchemaCopy, _ options: String...) throws -> (status: Int32, output: String) {
         try Checkout.run(

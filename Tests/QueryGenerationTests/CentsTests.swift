@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// A `Decimal` beside a column with cents must say which unit it has.
-@Suite struct CentsTests {
+@Suite(.exclusive) struct CentsTests {
     private func messages(_ sql: String) -> [String] {
         SampleSchema.generate(
             sql, settings: "defaults: 2\ncolumn: bill.due Decimal cents\ncolumn: bill.rate Decimal",

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// A comparison whose result cannot depend on its values stops the build.
-@Suite struct ConstantComparisonTests {
+@Suite(.exclusive) struct ConstantComparisonTests {
     private static let schema = """
         CREATE TABLE e (id INTEGER PRIMARY KEY, name TEXT NOT NULL, hash BLOB, spent INTEGER NOT NULL,
             created DATETIME NOT NULL CHECK (created <> 0), indexed_at DATETIME, expires INTEGER, ends INTEGER);

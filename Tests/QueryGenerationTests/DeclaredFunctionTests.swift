@@ -1,8 +1,9 @@
 import QueryGeneration
+import TestTraits
 import Testing
 
 /// The functions and collations of `queries.conf`.
-@Suite struct DeclaredFunctionTests {
+@Suite(.exclusive) struct DeclaredFunctionTests {
     private func generate(_ query: String, settings: String = "", migration: String = "") -> (
         code: String, messages: String
     ) {

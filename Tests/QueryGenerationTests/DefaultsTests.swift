@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import QueryGeneration
 
 /// The line `defaults: 2` selects better types and labels. Without it, functions stay as they were released.
-@Suite struct DefaultsTests {
+@Suite(.exclusive) struct DefaultsTests {
     /// The second value of each case is the result of release 0.3.0.
     @Test(arguments: [
         (

@@ -1,5 +1,6 @@
 import Foundation
 import QueryGeneration
+import TestTraits
 import Testing
 
 /// Compares the generator's output for SQL files with reviewed files.
@@ -7,7 +8,7 @@ import Testing
 /// Each folder in `Tests/GoldenQueries/Golden` is a case. It contains `query.sql`, and the expected Swift code or the
 /// expected messages. A case without migrations uses those in `Tests/GoldenQueries/Migrations`. To update the expected
 /// files, run the tests with the environment variable `DQLITE_RECORD=1`.
-@Suite struct GoldenQueryTests {
+@Suite(.exclusive) struct GoldenQueryTests {
     static let folder = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .appending(path: "GoldenQueries")
     static let records = ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1"

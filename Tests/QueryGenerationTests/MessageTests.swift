@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 
 /// Input from other tools and from web pages either works, or gets a message that names the cause.
-@Suite struct MessageTests {
+@Suite(.exclusive) struct MessageTests {
     @Test(arguments: ["sqlc.slice(('ids'))", "sqlc.slice( ((ids)) )"])
     func macroCanHaveFurtherParentheses(_ macro: String) {
         let (code, messages) = SampleSchema.generate("SELECT title FROM book WHERE id IN (\(macro))")

@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Runs the same three migrations in the layout of each tool.
-@Suite(.timeLimit(.minutes(2))) struct MigrationLayoutTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct MigrationLayoutTests {
     private static let create = "CREATE TABLE step (name TEXT);\nINSERT INTO step VALUES ('first');\n"
     private static let trigger =
         "CREATE TRIGGER copy AFTER INSERT ON step WHEN new.name = 'third' BEGIN\nINSERT INTO step VALUES ('copy');\nEND"

@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import QueryGeneration
 
 /// A migration that never ends is an error at its line.
-@Suite(.timeLimit(.minutes(1))) struct MigrationLimitTests {
+@Suite(.exclusive, .timeLimit(.minutes(1))) struct MigrationLimitTests {
     @Test(arguments: [
         ("INSERT INTO t SELECT zeroblob(10000) FROM n", 60, "can store 1 MiB"),
         ("INSERT INTO scratch SELECT zeroblob(10000) FROM n", 60, "can store 1 MiB"),

@@ -1,8 +1,9 @@
 import DqliteClient
+import TestTraits
 import Testing
 
 /// Runs a program of release 0.2.0 beside a program that is built from the same files today.
-@Suite(.timeLimit(.minutes(2))) struct MigrationUpgradeTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct MigrationUpgradeTests {
     private static let files = [
         "0001_office.up.sql": "\u{feff}CREATE TABLE office (\r\n  city TEXT\r\n);\r\n\r\n",
         "0002_index.sql":

@@ -1,8 +1,9 @@
 import Foundation
 import QueryGeneration
+import TestTraits
 import Testing
 
-@Suite final class QueryFolderTests {
+@Suite(.exclusive) final class QueryFolderTests {
     private let folder = FileManager.default.temporaryDirectory.appending(path: "queries-\(UUID().uuidString)")
     private var output: String { self.folder.path() + "/Generated" }
 

@@ -1,8 +1,9 @@
 import QueryGeneration
+import TestTraits
 import Testing
 
 /// Types that depend on more than the statement's own text.
-@Suite struct ResultTypeTests {
+@Suite(.exclusive) struct ResultTypeTests {
     private func generate(_ query: String, settings: String = "") -> (code: String, messages: String) {
         let schema = """
             CREATE TABLE p (id UUID PRIMARY KEY NOT NULL, day DATE);

@@ -5,7 +5,7 @@ import Testing
 @testable import QueryGeneration
 
 /// The SQL of a function means the same as its statement.
-@Suite struct RewriteTests {
+@Suite(.exclusive) struct RewriteTests {
     @Test(arguments: [
         "SELECT * FROM book RIGHT JOIN stock USING (id)",
         "SELECT * FROM book NATURAL FULL JOIN stock ORDER BY id",

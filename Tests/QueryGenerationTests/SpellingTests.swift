@@ -3,13 +3,14 @@ import DqliteSQL
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import QueryGeneration
 
 /// Writes each comparison in equivalent ways, and runs it as SQL in Swift and as a generated function. Swift's own
 /// comparison provides the expected rows.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct SpellingTests {
     /// An expression over the table, with the type of its values.
     struct Operand: CustomTestStringConvertible {

@@ -1,7 +1,8 @@
 import DqliteTesting
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct GeneratedNameTests {
     @Test func generatedFunctionsCanHaveTheNamesOfTheLibrary() async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: Migrations.all) { _, database in

@@ -1,5 +1,6 @@
 import DqliteTesting
 import Foundation
+import TestTraits
 import Testing
 
 struct Details: Codable, Hashable { var pages: [Int] }
@@ -15,7 +16,7 @@ extension PaymentsRow: Equatable {
 }
 
 /// Runs functions with the types of `queries.conf`, and checks what they store.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct GeneratedTypeTests {
     private static let id = UUID(uuidString: "f81d4fae-7dec-11d0-a765-00a0c91e6bf6")!
     /// 2027-01-15 00:00:00 UTC

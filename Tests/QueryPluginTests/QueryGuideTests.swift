@@ -1,13 +1,14 @@
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 struct BookmarkID: RawRepresentable, DqliteCodable, Codable, Hashable { var rawValue: Int }
 
 // swift-format-ignore
 /// Runs the examples of docs/queries.md. They are not formatted, because their lines must be those of the page.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct QueryGuideTests {
     @Test func pageShowsOnlyExamplesOfThisTarget() throws {
         let page = try DocumentationPage("docs/queries.md")

@@ -1,8 +1,9 @@
 import SoakChecks
 import TestSupport
+import TestTraits
 import Testing
 
-@Suite struct GrowthTests {
+@Suite(.exclusive) struct GrowthTests {
     /// Judges 1,200 samples, which may rise by 10.
     private func grows(share: Double = 0, seed: UInt64 = 1, _ value: (Int, inout SeededRandom) -> Int) -> Bool {
         var random = SeededRandom(seed: seed)

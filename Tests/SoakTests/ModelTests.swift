@@ -2,10 +2,11 @@ import Foundation
 import NodeProcess
 import SoakChecks
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares the model with plain SQLite.
-@Suite final class ModelTests {
+@Suite(.exclusive) final class ModelTests {
     private let model = Model(seed: 1)
     private let path = NSTemporaryDirectory() + "/soak-model-\(UUID().uuidString).db"
 

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 import TortureChecks
 
-@Suite struct BankCheckerTests {
+@Suite(.exclusive) struct BankCheckerTests {
     private let checker = BankChecker(initial: [0: 10, 1: 10])
 
     private func act(

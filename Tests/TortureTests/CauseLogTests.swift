@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 import UntidyPrograms
 
 @testable import torture
 
-@Suite struct CauseLogTests {
+@Suite(.exclusive) struct CauseLogTests {
     @Test func faultExplainsOnlyItsOwnErrorsUntilShortlyAfterItsEnd() {
         let log = CauseLog()
         log.begin(.fullDisk, at: .seconds(10))

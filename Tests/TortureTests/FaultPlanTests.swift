@@ -1,8 +1,9 @@
 import NodeProcess
+import TestTraits
 import Testing
 import TortureChecks
 
-@Suite struct FaultPlanTests {
+@Suite(.exclusive) struct FaultPlanTests {
     @Test func seedAlwaysGivesSamePlan() {
         for kinds in [Set(Fault.Kind.allCases), [.kill, .disk], [.partition]] {
             var first = FaultPlan(seed: 7, nodes: 3, kinds: kinds)

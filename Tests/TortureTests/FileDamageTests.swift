@@ -1,11 +1,12 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 import TortureChecks
 
 @testable import torture
 
-@Suite struct FileDamageTests {
+@Suite(.exclusive) struct FileDamageTests {
     @Test(arguments: SimulatedCluster.damages, [["a.db"], ["a.db", "b.db"]])
     func targetsAreTheFilesThatHaveChanged(kind: Damage, databases: [String]) throws {
         let names =

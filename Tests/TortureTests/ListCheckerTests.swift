@@ -1,8 +1,9 @@
 import TestSupport
+import TestTraits
 import Testing
 import TortureChecks
 
-@Suite struct ListCheckerTests {
+@Suite(.exclusive) struct ListCheckerTests {
     /// Creates an operation that starts and ends at the given seconds.
     private func act(
         _ began: Int, _ ended: Int, _ outcome: Outcome = .acknowledged, _ steps: ListTransaction.Step...

@@ -2,13 +2,14 @@ import Foundation
 import NIOCore
 import NIOPosix
 import NodeProcess
+import TestTraits
 import Testing
 import TortureChecks
 
 @testable import torture
 
 /// Tests the proxy with an echo server as the node.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ProxyTests {
     private final class Echo: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer

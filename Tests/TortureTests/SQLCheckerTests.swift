@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 import TortureChecks
 
 /// Histories of a database with one number, which is 0 at first. Times are in seconds.
-@Suite struct SQLCheckerTests {
+@Suite(.exclusive) struct SQLCheckerTests {
     private static let schema = """
         CREATE TABLE journal (version INTEGER PRIMARY KEY, unit);
         CREATE TABLE t (v CHECK (v >= 0), unit);

@@ -1,10 +1,11 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 import TortureChecks
 
 /// Runs generated SQL in several connections to one file in WAL mode, whose history must be right.
-@Suite struct SQLGeneratorTests {
+@Suite(.exclusive) struct SQLGeneratorTests {
     private struct Session {
         let connection: PlainConnection
         var generator: SQLGenerator

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 import TortureChecks
 
-@Suite struct SetCheckerTests {
+@Suite(.exclusive) struct SetCheckerTests {
     private func add(_ began: Int, _ value: Int, _ outcome: Outcome = .acknowledged) -> Operation<SetAction> {
         Operation(
             client: 1, began: .seconds(began), ended: .seconds(began + 1), outcome: outcome,

@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 import TortureChecks
 
-@Suite struct UpgradePlanTests {
+@Suite(.exclusive) struct UpgradePlanTests {
     @Test func seedDeterminesPlan() {
         #expect(UpgradePlan(seed: 7) == UpgradePlan(seed: 7))
         #expect(UpgradePlan(seed: 7) != UpgradePlan(seed: 8))

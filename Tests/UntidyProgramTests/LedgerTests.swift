@@ -1,7 +1,8 @@
+import TestTraits
 import Testing
 import UntidyPrograms
 
-@Suite struct LedgerTests {
+@Suite(.exclusive) struct LedgerTests {
     /// Returns all counts that the ledger accepts for a transaction with three writes of two rows each. The last one is
     /// in a savepoint. Each digit is the count of one write.
     private func accepted(transaction: Ledger.Outcome, savepoint: Ledger.Outcome) -> [String] {

@@ -8,7 +8,7 @@ import Testing
 import UntidyPrograms
 
 /// Runs programs on the databases of three nodes and on remote clients. `docs/testing.md` describes the variables.
-@Suite struct RandomProgramTests {
+@Suite(.exclusive) struct RandomProgramTests {
     private final class Findings: Sendable {
         let all = Mutex<[Finding]>([])
 

@@ -7,7 +7,7 @@ import Testing
 @testable import DqliteClient
 
 /// Cancels calls at exact points in simulated time.
-@Suite(.timeLimit(.minutes(2))) struct CancellationTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct CancellationTests {
     private struct Undo: Error {}
 
     /// Runs a call of each kind.

@@ -3,11 +3,12 @@ import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct DqliteClientTests {
+@Suite(.exclusive) struct DqliteClientTests {
     @Test(arguments: bothEncodings)
     func statementsReachLeaderWithAnySeeds(_ encoding: WireEncoding) async throws {
         try await FakeCluster.with(encoding, leader: 2) { cluster in

@@ -1,9 +1,10 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct LeaderSearchTests {
+@Suite(.exclusive) struct LeaderSearchTests {
     static let a = DqliteAddress.hostname("a", port: 1)
     static let b = DqliteAddress.hostname("b", port: 1)
     static let c = DqliteAddress.hostname("c", port: 1)

@@ -1,10 +1,11 @@
 import DqliteProtocol
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct ObserverTests {
+@Suite(.exclusive) struct ObserverTests {
     @Test func liveQueryIsCutOffIfNoNodeOpensItsSession() async throws {
         try await FakeCluster.with(.protobuf, leader: 0) { cluster in
             cluster.state.withLock { $0.stallsLiveQueries = true }

@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
 /// Records what each caller does after each error.
-@Suite struct ReactionTests {
+@Suite(.exclusive) struct ReactionTests {
     /// Returns a letter for each caller: `-` fails, `r` retries, `L` finds the leader, `s` waits for space, and `?`
     /// resolves.
     private func row(_ error: DqliteError) -> String {

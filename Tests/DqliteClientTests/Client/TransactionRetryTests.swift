@@ -1,10 +1,11 @@
 import DqliteProtocol
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite struct TransactionRetryTests {
+@Suite(.exclusive) struct TransactionRetryTests {
     struct ClosureError: Error {}
 
     /// Runs a transaction in a cluster whose first leader loses leadership when it receives the given statement, and

@@ -4,11 +4,12 @@ import Logging
 import NIOCore
 import NIOEmbedded
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
-@Suite(.timeLimit(.minutes(2))) struct TurnsTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct TurnsTests {
     /// An event loop with simulated time, whose timers a test can count.
     private final class Timers: EventLoop {
         private let state = Mutex(

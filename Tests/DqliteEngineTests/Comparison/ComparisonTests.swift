@@ -5,7 +5,7 @@ import Testing
 
 /// Sessions must behave like connections of plain SQLite. `TRIALS=4000 scripts/test --filter ComparisonTests` runs more
 /// than a million statements.
-@Suite("Comparison with plain SQLite", .serialized)
+@Suite("Comparison with plain SQLite", .exclusive, .serialized)
 struct ComparisonTests {
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
     static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(4, full: 200)

@@ -1,11 +1,12 @@
 import DqliteFiles
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct BackupFolderTests {
+@Suite(.exclusive) struct BackupFolderTests {
     @discardableResult
     private func add(_ number: Int, time: Int = 0, to folder: BackupFolder) throws -> String {
         try folder.lock()?.unlock()

@@ -9,7 +9,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct BackupScheduleTests {
     /// Runs a node that keeps two daily backups in `path/backups`.
     private static func withScheduledNode(

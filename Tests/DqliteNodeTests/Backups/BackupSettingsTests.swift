@@ -1,10 +1,11 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct BackupSettingsTests {
+@Suite(.exclusive) struct BackupSettingsTests {
     private static let keys = ["AWS_ACCESS_KEY_ID": "ID", "AWS_SECRET_ACCESS_KEY": "se/cret"]
 
     // `date -u -d 2026-03-01T02:15:00Z +%s` prints 1772331300.

@@ -1,10 +1,11 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Compares the selection and the expiry of moments with the true times, which only the test knows (rule 66).
-@Suite struct BackupTimeTests {
+@Suite(.exclusive) struct BackupTimeTests {
     private static let (hour, year): (Int64, Int64) = (3_600_000, 365 * 86_400_000)
     private static let start = 50 * Self.year
 

@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct BackupTimerTests {
+@Suite(.exclusive) struct BackupTimerTests {
     private let start = ContinuousClock.now
     private static let (hour, day, noon) = (3600, 86400, 1_700_000_000)
 

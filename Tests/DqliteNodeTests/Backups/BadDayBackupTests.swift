@@ -6,12 +6,13 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// A backup gives back what was asked for, or says that it cannot (rule 66).
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct BadDayBackupTests {
     private func count(_ table: String, in file: String) throws -> String? {
         try runSQLite("SELECT count(*) FROM \(table)", in: file).first

@@ -14,7 +14,7 @@ import Testing
 @testable import DqliteNode
 
 /// `scripts/test-s3` runs these tests against MinIO and a stand-in for AWS too.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct ContinuousBackupTests {
     /// Makes a database larger than those that a round stores whole, with the small sizes of the tests.
     private static let ballast: DqliteQuery = "CREATE TABLE ballast AS SELECT randomblob(1500000) AS value"

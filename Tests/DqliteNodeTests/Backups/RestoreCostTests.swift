@@ -6,12 +6,13 @@ import Foundation
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// A restore costs what its database costs.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct RestoreCostTests {
     /// Counts what a restore reads, and can change one object.
     private final class Meter: DqliteBackupStorage {

@@ -4,12 +4,13 @@ import Foundation
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Restores the backup in `Tests/BackupFixtures/format-1`, which every later version must read.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct StoredBackupTests {
     /// The fixture, in which one object is replaced or missing.
     private struct Changed: DqliteBackupStorage {

@@ -1,11 +1,12 @@
 import DqliteFraming
 import DqliteProtocol
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct DqliteConnectionMachineTests {
+@Suite(.exclusive) struct DqliteConnectionMachineTests {
     private func request(_ kind: RequestKind) -> DqliteConnectionMachine.Request {
         .init(
             frame: DqliteFrame(header: FrameHeader(bodyWords: 0, code: kind.code!), body: ByteBuffer()),

@@ -7,11 +7,12 @@ import NIOCore
 import NIOEmbedded
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct DqliteHandlerTests {
+@Suite(.exclusive) struct DqliteHandlerTests {
     private func connected(
         id: UInt64 = 1, limits: (inout DqliteNodeConfiguration.Limits) -> Void = { _ in }
     ) throws -> HandlerTest {

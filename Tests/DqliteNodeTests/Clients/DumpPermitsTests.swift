@@ -1,10 +1,11 @@
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct DumpPermitsTests {
+@Suite(.exclusive) struct DumpPermitsTests {
     @Test func newDumpReplacesTheOneWhoseClientStoppedReadingFirst() throws {
         let start = NIODeadline.now()
         let ended = Mutex<[Int]>([])

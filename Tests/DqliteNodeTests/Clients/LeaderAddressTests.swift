@@ -1,9 +1,10 @@
 import DqliteClient
 import DqliteTesting
 import Logging
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct LeaderAddressTests {
     /// The node itself rejects the linearizable read, and the engine rejects the write.
     @Test(arguments: [false, true])

@@ -1,10 +1,11 @@
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct LocalResponseTests {
+@Suite(.exclusive) struct LocalResponseTests {
     /// Clients connect to the leader that a node names. A new leader therefore names itself only once it accepts their
     /// requests.
     @Test(arguments: [true, false])

@@ -5,6 +5,7 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import Dqlite
@@ -12,7 +13,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests requests to a node in the same process.
-struct LocalTransportTests {
+@Suite(.exclusive) struct LocalTransportTests {
     private let storage = FakeStorage()
 
     private func link(on eventLoop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()) -> ConnectionLink {

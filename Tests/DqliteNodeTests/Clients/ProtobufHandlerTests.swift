@@ -7,11 +7,12 @@ import NIOCore
 import NIOEmbedded
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct ProtobufHandlerTests {
+@Suite(.exclusive) struct ProtobufHandlerTests {
     /// The response to Open. The fake engine has no exactly-once sessions.
     private static var database: Response.Body {
         var response = DatabaseResponse()

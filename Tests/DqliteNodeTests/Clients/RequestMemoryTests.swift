@@ -3,11 +3,12 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct RequestMemoryTests {
+@Suite(.exclusive) struct RequestMemoryTests {
     @Test func connectionsShareOneLimit() {
         let all = RequestMemory(limit: 300_000)
         var one = RequestMemory.Share(of: all)

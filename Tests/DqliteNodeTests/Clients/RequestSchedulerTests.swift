@@ -3,11 +3,12 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteWire
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct RequestSchedulerTests {
+@Suite(.exclusive) struct RequestSchedulerTests {
     private typealias Machine = RequestScheduler
     private let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
 

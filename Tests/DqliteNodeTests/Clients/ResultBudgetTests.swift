@@ -1,9 +1,10 @@
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct ResultBudgetTests {
+@Suite(.exclusive) struct ResultBudgetTests {
     private final class Result: PausedResult {
         let isWaiting: Bool
         let resumed = Atomic<Int>(0)

@@ -1,11 +1,12 @@
 import DqliteFraming
 import DqliteProtocol
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct ResultWindowTests {
+@Suite(.exclusive) struct ResultWindowTests {
     private func part(_ count: Int) -> ByteBuffer { ByteBuffer(repeating: 1, count: count) }
 
     @Test func staysWithinGrantedBytes() {

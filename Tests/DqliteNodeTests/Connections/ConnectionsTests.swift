@@ -1,10 +1,11 @@
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct ConnectionsTests {
+@Suite(.exclusive) struct ConnectionsTests {
     private static func connections(clients: Int, peers: Int = 8) -> Connections {
         var limits = DqliteNodeConfiguration.Limits()
         limits.connections = clients

@@ -2,11 +2,12 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct HandshakeHandlerTests {
+@Suite(.exclusive) struct HandshakeHandlerTests {
     @Test func currentWordSelectsDqliteEncoding() throws {
         let test = try HandlerTest()
         try test.send(word: Preface.dqlite)

@@ -9,7 +9,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct RejectionLogTests {
     @Test func eachReasonIsLoggedOncePerInterval() {
         let recorded = RecordedLog()

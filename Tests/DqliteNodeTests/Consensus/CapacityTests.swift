@@ -3,12 +3,13 @@ import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests voters that lack disk space, or cannot apply entries (rules 21 and 51).
-@Suite struct CapacityTests {
+@Suite(.exclusive) struct CapacityTests {
     private static let (second, third) = (NodeID(2), NodeID(3))
     private static let full = LogError.noSpace(
         FileError(.allocate, file: "segment", code: 28, reason: "no space"))

@@ -1,10 +1,11 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct CatchUpPaceTests {
+@Suite(.exclusive) struct CatchUpPaceTests {
     private let start = MonotonicInstant(.seconds(5))
 
     private static func isDue(_ pace: inout CatchUpPace, _ now: MonotonicInstant) -> Bool { pace.isDue(now: now) }

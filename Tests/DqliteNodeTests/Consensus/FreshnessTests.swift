@@ -1,12 +1,13 @@
 import DqliteEngine
 import DqliteRaft
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Follower reads with a staleness bound (rule 29), in simulated time.
-@Suite struct FreshnessTests {
+@Suite(.exclusive) struct FreshnessTests {
     private final class Transport: RaftTransport {
         let requests = Mutex<[(context: UInt64, to: NodeID)]>([])
 

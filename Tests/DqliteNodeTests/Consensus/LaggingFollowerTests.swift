@@ -3,11 +3,12 @@ import DqliteLog
 import DqliteTesting
 import Logging
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct LaggingFollowerTests {
     /// A nearly full disk has space for the log's next file, but not for a larger one.
     @Test(arguments: [60_000, 400_000])

@@ -2,13 +2,14 @@ import DqliteEngine
 import DqliteProtocol
 import DqliteRaft
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteLog
 @testable import DqliteNode
 
 /// Tests that a healthy majority makes progress (rule 51). `Tests/Harnesses/Faults` does the same with real processes.
-@Suite struct LastingFaultTests {
+@Suite(.exclusive) struct LastingFaultTests {
     private func leader() -> CoreOfVoter {
         let node = CoreOfVoter()
         #expect(node.run(seconds: 2) == [] && node.core.raft.role == .leader)

@@ -1,11 +1,12 @@
 import DqliteLog
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests what a leader reports if it cannot commit the first entry of its term, and if its log cannot grow.
-@Suite struct LeaderNoticeTests {
+@Suite(.exclusive) struct LeaderNoticeTests {
     @Test func votersThatDoNotStoreFirstEntryAreNamedOnce() {
         let leader = CoreOfVoter()
         leader.storing = []

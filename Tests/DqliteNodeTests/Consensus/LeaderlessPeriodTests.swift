@@ -1,11 +1,12 @@
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests what a voter reports when its cluster has no leader.
-@Suite struct LeaderlessPeriodTests {
+@Suite(.exclusive) struct LeaderlessPeriodTests {
     /// A log that contains only a configuration.
     private struct NewLog: RaftLogReader {
         let entry: Entry

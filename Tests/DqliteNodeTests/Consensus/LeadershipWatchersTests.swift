@@ -1,9 +1,10 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct LeadershipWatchersTests {
+@Suite(.exclusive) struct LeadershipWatchersTests {
     @Test func nodeServesOnlyWhileRaftAndTheApplierAgree() async {
         let watchers = LeadershipWatchers()
         let state = watchers.makeMemberState()

@@ -1,11 +1,12 @@
 import DqliteLog
 import DqliteRaft
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.blocking) struct LogReaderTests {
+@Suite(.exclusive, .blocking) struct LogReaderTests {
     /// A lagging member gets one such read for each round trip.
     @Test(arguments: [100, 20_000, 150_000])
     func readsAsManyEntriesAsFit(largestEntry: Int) throws {

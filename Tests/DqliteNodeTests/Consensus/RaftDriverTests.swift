@@ -5,13 +5,14 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 @testable import DqliteNode
 
 /// Tests the Raft driver with a real log, a real engine, and simulated followers.
-@Suite struct RaftDriverTests {
+@Suite(.exclusive) struct RaftDriverTests {
     /// Followers that grant every vote and acknowledge every entry.
     private final class Followers: RaftTransport {
         private let driver = Mutex<RaftDriver?>(nil)

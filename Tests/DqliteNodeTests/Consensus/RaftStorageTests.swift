@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The order of Raft's writes to the log.
-@Suite struct RaftStorageTests {
+@Suite(.exclusive) struct RaftStorageTests {
     private static func entries(_ range: ClosedRange<UInt64>, size: Int = 16, term: UInt64 = 1) -> [Entry] {
         range.map { Entry(index: LogIndex($0), term: Term(term), data: [UInt8](repeating: 7, count: size)) }
     }

@@ -9,7 +9,7 @@ import Testing
 @testable import DqliteEngine
 
 /// A node whose disk fails or is full.
-@Suite struct StorageFailureTests {
+@Suite(.exclusive) struct StorageFailureTests {
     private static let database = "one.db"
 
     /// Starts a node and creates a table with one row.

@@ -2,10 +2,11 @@ import DqliteClient
 import DqliteNode
 import DqliteTesting
 import TestSupport
+import TestTraits
 import Testing
 
 /// A database changes its version of a definition only if all rows fit the new one (rule 67).
-@Suite(.timeLimit(.minutes(4))) struct AdoptionTests {
+@Suite(.exclusive, .timeLimit(.minutes(4))) struct AdoptionTests {
     /// A table with a random choice of the features that depend on definitions, and a child.
     private struct Sample {
         let schema: String

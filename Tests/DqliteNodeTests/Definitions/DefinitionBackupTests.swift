@@ -2,12 +2,13 @@ import DqliteEngine
 import DqliteTesting
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// A backup is checked with the definitions that have built its own indexes (rule 67).
-@Suite(.timeLimit(.minutes(4))) struct DefinitionBackupTests {
+@Suite(.exclusive, .timeLimit(.minutes(4))) struct DefinitionBackupTests {
     @Test func laterChangesOfTheRecordDoNotAffectTheCheck() async throws {
         try await SampleDefinitions.withNode { cluster in
             try await cluster.withClient { client throws in

@@ -8,12 +8,13 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Different definitions never corrupt an index (rule 67).
-@Suite(.timeLimit(.minutes(4))) struct DefinitionVersionTests {
+@Suite(.exclusive, .timeLimit(.minutes(4))) struct DefinitionVersionTests {
     private static let duplicates = [
         "INSERT INTO folded VALUES ('äRGER 17')", "INSERT INTO collated VALUES ('äRGER 17')",
     ]

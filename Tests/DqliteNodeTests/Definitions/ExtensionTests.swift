@@ -6,10 +6,11 @@
     import Foundation
     import NodeProcess
     import TestSupport
+    import TestTraits
     import Testing
 
     /// Extensions that the tests compile. `scripts/test-extension` uses a real one, with a module.
-    @Suite(.blocking, .timeLimit(.minutes(2))) struct ExtensionTests {
+    @Suite(.exclusive, .blocking, .timeLimit(.minutes(2))) struct ExtensionTests {
         /// Compiles an extension with a function that multiplies by `factor`, and an unsafe one.
         private static func library(in folder: String, factor: Int, name: String = "scale", more: String = "") throws
             -> String

@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// Functions and collations that are written in Swift.
-@Suite(.timeLimit(.minutes(2))) struct FunctionTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct FunctionTests {
     private struct Refusal: Error, CustomStringConvertible { var description: String { "not today" } }
     private struct Excuse: LocalizedError { var errorDescription: String? { "maybe later" } }
 

@@ -4,13 +4,14 @@ import DqliteTesting
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The record decides what a name means that SQLite has too (rule 67). For a node, that is the same as a name which a
 /// newer SQLite has gained; `scripts/test-rollout` changes the library itself.
-@Suite(.timeLimit(.minutes(4))) struct ReplacedNameTests {
+@Suite(.exclusive, .timeLimit(.minutes(4))) struct ReplacedNameTests {
     /// SQLite's own functions: a scalar one, one that the engine replaces, an operator, and an aggregate.
     private static let calls = ["lower(a)", "trim(a)", "a LIKE 'b'", "total(a, 1)"]
 

@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// No copy of a program ends while its nodes have different definitions (rule 67).
-@Suite(.timeLimit(.minutes(10))) struct RolloutTests {
+@Suite(.exclusive, .timeLimit(.minutes(10))) struct RolloutTests {
     /// A service whose copies all write and observe, and whose leader sends an outbox.
     private final class Service: Sendable {
         struct State {

@@ -1,10 +1,11 @@
 import DqliteClient
 import DqliteTesting
 import TestSupport
+import TestTraits
 import Testing
 
 /// Stored generated columns have the values of the recorded versions (rule 67).
-@Suite(.timeLimit(.minutes(2))) struct StoredColumnTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct StoredColumnTests {
     /// Version 2 of `fold` has other results, which are equal in the collation of the column.
     private static let person = """
         CREATE TABLE "per son" (name TEXT, other AS (fold(name)), [k,ey] TEXT COLLATE NOCASE AS (other) STORED);

@@ -11,7 +11,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests `dqlite backup` and ``DqliteNode/backup(database:to:)``.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct BackupTests {
     /// Runs a node with 2000 rows in the database "test". It advertises an address at which nothing listens.
     private static func withShop(_ body: @escaping @Sendable (RunningNode, String) async throws -> Void) async throws {

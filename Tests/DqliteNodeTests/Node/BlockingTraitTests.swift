@@ -1,8 +1,9 @@
 import DqliteThreads
 import NIOCore
+import TestTraits
 import Testing
 
-@Suite(.timeLimit(.minutes(2)), .blocking)
+@Suite(.exclusive, .timeLimit(.minutes(2)), .blocking)
 struct BlockingTraitTests {
     @Test func otherTasksRunWhileTestsBlockAThreadOfEachProcessor() async {
         let state = Monitor((blocked: 0, hasRun: false))

@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// Tests `DqliteClient` with real servers.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ClientTests {
     #if os(Linux)
         /// Runs each test that has a server as its argument.

@@ -1,11 +1,12 @@
 import DqliteRaft
 import Logging
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct ClusterLogTests {
+@Suite(.exclusive) struct ClusterLogTests {
     private static func configuration(_ addresses: [String]) -> Configuration {
         Configuration(
             servers: addresses.enumerated().map { index, address in

@@ -12,7 +12,7 @@ import TestTraits
 import Testing
 
 /// Clusters in one process, with real sockets and disks.
-@Suite(.serialized) struct ClusterTests {
+@Suite(.exclusive, .serialized) struct ClusterTests {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
     private static func withClient<Value: Sendable>(

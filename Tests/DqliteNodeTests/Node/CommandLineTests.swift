@@ -11,7 +11,7 @@ import TestTraits
 import Testing
 
 /// Tests the command-line program `dqlite`.
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct CommandLineTests {
     @Test(.realSockets, arguments: [SIGTERM, SIGINT])
     func servesUntilSignal(signal: Int32) async throws {

@@ -3,11 +3,12 @@ import DqliteProtocol
 import DqliteWire
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct DataDirectoryTests {
+@Suite(.exclusive) struct DataDirectoryTests {
     @Test func keepsIdentity() throws {
         try withTemporaryDirectory { path in
             let directory = try DataDirectory(path: path + "/data")

@@ -5,12 +5,13 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Names that differ in any byte are different databases.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DatabaseSpellingTests {
     private static func run(_ sql: String, in database: String, on node: RunningNode) async throws -> Int {
         try await DqliteConnection.withConnection(to: node.address, database: database, logger: Logger(label: "test")) {

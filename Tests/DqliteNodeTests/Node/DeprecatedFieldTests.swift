@@ -3,10 +3,11 @@ import DqliteProtocol
 import DqliteWire
 import Foundation
 import NIOCore
+import TestTraits
 import Testing
 
 /// Operations that have both a request of their own, and the fields with which the clients of 0.3.0 ask for them.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DeprecatedFieldTests {
     private static func response(to request: Request, on connection: TestConnection) async throws -> Response {
         try await connection.send(request)

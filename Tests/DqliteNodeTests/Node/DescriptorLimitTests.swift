@@ -1,8 +1,9 @@
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct DescriptorLimitTests {
+@Suite(.exclusive) struct DescriptorLimitTests {
     @Test(arguments: [64, 256, 1024, 4096, 1 << 20])
     func limitsLeaveDescriptorsForTheLog(descriptors: Int) {
         let limits = DqliteNodeConfiguration.Limits().fitting(descriptors: descriptors)

@@ -1,9 +1,10 @@
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct DqliteAddressTests {
+@Suite(.exclusive) struct DqliteAddressTests {
     @Test(arguments: [
         ("127.0.0.1:9001", "127.0.0.1", 9001), ("localhost:0", "localhost", 0), ("[::1]:65535", "::1", 65535),
         ("db-1.example:80", "db-1.example", 80),

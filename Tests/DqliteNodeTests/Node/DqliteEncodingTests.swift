@@ -8,7 +8,7 @@ import TestTraits
 import Testing
 
 /// A node with real sockets and clients that use the dqlite encoding.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DqliteEncodingTests {
     /// A query that never ends and returns no rows.
     static let endless =

@@ -4,11 +4,12 @@ import DqliteRaft
 import Logging
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct DumpAndDeletionTests {
     @Test(arguments: [DqliteConnectionConfiguration.Encoding.dqlite, .protobuf])
     func clientReceivesLargeDump(_ encoding: DqliteConnectionConfiguration.Encoding) async throws {

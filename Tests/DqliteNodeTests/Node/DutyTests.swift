@@ -4,11 +4,12 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(1))) struct DutyTests {
+@Suite(.exclusive, .timeLimit(.minutes(1))) struct DutyTests {
     private let log = RecordedLog()
     private let state = Watchers(MemberState())
     private var messages: [String] { self.log.events.withLock { $0.map(\.message) } }

@@ -4,10 +4,11 @@ import DqliteTesting
 import Foundation
 import Logging
 import NIOCore
+import TestTraits
 import Testing
 
 /// Requests without a statement can show a state too, such as whether a database exists. It must be current (rule 6).
-@Suite(.serialized, .timeLimit(.minutes(2))) struct ExistenceTests {
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(2))) struct ExistenceTests {
     enum Request: String, CaseIterable {
         case open, openInDqliteEncoding, deletion, `import`, dump, dumpInDqliteEncoding
 

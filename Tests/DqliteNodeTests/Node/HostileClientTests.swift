@@ -11,7 +11,7 @@
     import Testing
 
     /// Clients try to use up the resources of a node, which runs in its own process.
-    @Suite(.blocking, .timeLimit(.minutes(3)), .serialized)
+    @Suite(.exclusive, .blocking, .timeLimit(.minutes(3)), .serialized)
     struct HostileClientTests {
         private func withConnection(
             to node: ChildProcess, _ database: String = "test", _ body: (DqliteConnection) async throws -> Void

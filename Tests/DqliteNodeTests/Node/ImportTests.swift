@@ -8,7 +8,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests `dqlite import`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ImportTests {
     /// A table with an index, whose last page belongs to a large value.
     private static let shop = """

@@ -11,7 +11,7 @@ import TestTraits
 import Testing
 
 /// Tests how nodes start and stop.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct LifecycleTests {
     private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

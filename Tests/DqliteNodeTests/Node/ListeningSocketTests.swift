@@ -9,7 +9,8 @@ import Testing
 #if os(Linux)
     /// A program that contains a node can start other programs. Until such a child runs, it has all of the program's
     /// descriptors. Afterward, it keeps those without `FD_CLOEXEC`.
-    @Suite(.realTime("the descriptors of real sockets"), .timeLimit(.minutes(2))) struct ListeningSocketTests {
+    @Suite(.exclusive, .realTime("the descriptors of real sockets"), .timeLimit(.minutes(2)))
+    struct ListeningSocketTests {
         @Test func nodeListensAgainWhileChildHasItsSockets() async throws {
             try await DqliteTestCluster.with(nodes: 1) { cluster in
                 let host = try #require(cluster.addresses.first?.host)

@@ -1,10 +1,11 @@
 import DqliteThreads
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2))) struct LogOutputTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct LogOutputTests {
     private enum Fault: CaseIterable { case stalls, fails }
 
     /// The reader misses ten times as much as the queue holds, and does so ten times.

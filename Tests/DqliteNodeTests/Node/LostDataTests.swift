@@ -38,7 +38,7 @@ private final class ByteLimit: ChannelInboundHandler {
 }
 
 /// Tests real nodes that lose their data or contact nodes of other clusters.
-@Suite(.serialized, .timeLimit(.minutes(3))) struct LostDataTests {
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(3))) struct LostDataTests {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
     /// A node that keeps its address and its directory when it restarts.

@@ -22,7 +22,7 @@ private func counting(to count: Int) -> DqliteMigrations {
             + (1...count).map { DqliteMigration("\($0)", sql: "INSERT INTO step VALUES (\($0));\n") })
 }
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct MigrationTests {
     private static let book = DqliteMigration(
         "0001_create_book",
@@ -232,7 +232,7 @@ struct MigrationTests {
     }
 }
 
-@Suite(.serialized) struct MigrationClusterTests {
+@Suite(.exclusive, .serialized) struct MigrationClusterTests {
     /// Three clients apply migrations while one leader after another fails. A disconnected leader does not respond to
     /// requests that it has received, and a stopped leader closes its connections.
     @Test(.timeLimit(.minutes(3))) func leaderFailsDuringMigrations() async throws {

@@ -12,7 +12,7 @@ import Testing
 @testable import DqliteNode
 
 /// A node never mistakes a lost file for an empty or deleted database (rule 42).
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct MissingFileTests {
     private static let fill = """
         CREATE TABLE t (v);

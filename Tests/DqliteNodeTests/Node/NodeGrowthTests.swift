@@ -8,12 +8,13 @@ import NIOCore
 import NIOEmbedded
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Drives ten times as much through each table and counter of a node as it can hold.
-@Suite(.timeLimit(.minutes(2))) struct NodeGrowthTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct NodeGrowthTests {
     private static func greeter(_ logger: Logger = RecordedCluster.logger) -> Greeter {
         Greeter(Greeter.Node(id: 1, address: "127.0.0.1:1", directory: DirectoryID(rawValue: 1)), logger: logger)
     }

@@ -2,10 +2,11 @@ import DqliteNode
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 /// Events in the surroundings of `dqlite node` that must neither end nor block it.
-@Suite(.blocking, .timeLimit(.minutes(2))) struct ProcessEventTests {
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2))) struct ProcessEventTests {
     @Test func nodeIgnoresSIGHUP() async throws {
         try await Tool.withNode { node in
             #expect(kill(node.id, SIGHUP) == 0)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct ProgressTests {
     /// Runs the program with a terminal as its standard output and error, and returns what the terminal has received.
     private static func screen(of arguments: [String], terminal: String = "xterm") async throws -> String {

@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// A node with real sockets and clients that use the protobuf encoding.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ProtobufEncodingTests {
     private func opened(_ node: RunningNode, _ body: (TestConnection) async throws -> Void) async throws {
         try await node.connected(Preface.protobuf) { connection in

@@ -4,12 +4,13 @@ import DqliteRaft
 import Foundation
 import Logging
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests creating a new cluster from the data of one node.
-struct RecoveryTests {
+@Suite(.exclusive) struct RecoveryTests {
     private static let cluster = ClusterID(created: 5, number: 10)
 
     /// Creates the data directory of a node that has joined a cluster.

@@ -27,7 +27,7 @@ private final class PartitionHandler: ChannelInboundHandler {
 }
 
 /// Tests real nodes whose data directory is restored from an old copy.
-@Suite(.timeLimit(.minutes(3))) struct RestoreTests {
+@Suite(.exclusive, .timeLimit(.minutes(3))) struct RestoreTests {
     private typealias Member = LostDataTests.Member
     private let nodes = LostDataTests()
 

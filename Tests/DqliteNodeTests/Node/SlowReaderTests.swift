@@ -8,7 +8,7 @@
     import Testing
 
     /// Clients read a result of 100 MB slowly. The node runs in its own process, so that its memory can be measured.
-    @Suite(.realTime("the memory of a process"), .blocking, .timeLimit(.minutes(3)), .serialized)
+    @Suite(.exclusive, .realTime("the memory of a process"), .blocking, .timeLimit(.minutes(3)), .serialized)
     struct SlowReaderTests {
         private static let rowCount = 100_000
 

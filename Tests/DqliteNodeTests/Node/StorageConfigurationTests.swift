@@ -1,11 +1,12 @@
 import DqliteEngine
 import DqliteLog
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-struct StorageConfigurationTests {
+@Suite(.exclusive) struct StorageConfigurationTests {
     private func configuration(
         _ change: (inout DqliteNodeConfiguration.Storage) -> Void = { _ in }
     ) -> DqliteNodeConfiguration {

@@ -79,7 +79,7 @@ private final class MixedCluster {
 }
 
 /// A cluster uses only formats that all of its members support (rule 43).
-@Suite(.timeLimit(.minutes(3)))
+@Suite(.exclusive, .timeLimit(.minutes(3)))
 struct VersionTests {
     @Test func newClustersHaveNewestVersion() async throws {
         try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [5]) }

@@ -1,11 +1,12 @@
 import DqliteLog
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Plain SQLite has the expected rows, and its table `dbstat` says how many of them a page contains.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SalvageTests {
     private static let numbers = StoppedNode.numbers(300)
     private static let schema = """

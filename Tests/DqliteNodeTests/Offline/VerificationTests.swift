@@ -2,11 +2,12 @@ import DqliteLog
 import DqliteRaft
 import Foundation
 import NodeProcess
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct VerificationTests {
     static let fill = "\(StoppedNode.numbers(400)) INSERT INTO t (v) SELECT printf('%d owes 100 %.80c', x, '.') FROM n"
     static let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, v); \(fill)"

@@ -3,12 +3,13 @@ import Foundation
 import NIOCore
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Checks `docs/monitoring.md` with real processes. `scripts/test-metrics` also asks the tools of Prometheus.
-@Suite(.blocking, .timeLimit(.minutes(5)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(5)))
 struct MonitoringTests {
     private static let command = "dqlite status --members 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001"
 

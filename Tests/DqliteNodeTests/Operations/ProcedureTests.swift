@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// Performs the procedures of `docs/operations.md` and `docs/recovery.md`.
-@Suite(.blocking, .timeLimit(.minutes(5)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(5)))
 struct ProcedureTests {
     private static let options = " --data-dir /var/lib/dqlite --settings-file /etc/dqlite/settings"
 

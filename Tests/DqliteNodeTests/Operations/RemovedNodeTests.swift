@@ -9,7 +9,7 @@ import Testing
 @testable import DqliteNode
 
 /// Removes a node that is running, down, or cut off.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct RemovedNodeTests {
     private static let node = """
         dqlite node --address 10.0.0.3:9001 --id 3 --data-dir DIR --settings-file /etc/dqlite/settings

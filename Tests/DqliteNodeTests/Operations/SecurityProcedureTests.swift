@@ -10,7 +10,7 @@
     import Testing
 
     /// Performs the procedures of `docs/security.md`.
-    @Suite(.realTime("OpenSSL in a pipeline"), .blocking, .timeLimit(.minutes(5)))
+    @Suite(.exclusive, .realTime("OpenSSL in a pipeline"), .blocking, .timeLimit(.minutes(5)))
     struct SecurityProcedureTests {
         private static let files = "--tls-certificate tls/node.crt --tls-key tls/node.key --tls-ca tls/ca.crt"
 

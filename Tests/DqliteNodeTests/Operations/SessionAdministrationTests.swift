@@ -4,13 +4,14 @@ import DqliteTesting
 import Logging
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 @testable import DqliteNode
 
 /// Lists and ends sessions through the API, and reads what the node logs about them.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SessionAdministrationTests {
     typealias Encoding = DqliteConnectionConfiguration.Encoding
 

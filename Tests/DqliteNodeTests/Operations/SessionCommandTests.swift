@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 /// Follows "Find the client that blocks the others" in `docs/monitoring.md`, with real processes.
-@Suite(.timeLimit(.minutes(5)))
+@Suite(.exclusive, .timeLimit(.minutes(5)))
 struct SessionCommandTests {
     private struct List: Decodable {
         struct Session: Decodable {

@@ -6,7 +6,7 @@ import Testing
 @testable import DqliteNode
 
 /// Performs the procedures of `docs/backups.md`. `scripts/test-s3` runs them against MinIO too.
-@Suite(.realSockets, .blocking, .timeLimit(.minutes(5)))
+@Suite(.exclusive, .realSockets, .blocking, .timeLimit(.minutes(5)))
 struct UndoProcedureTests {
     @Test func getsBackATableATenantAndTheCluster() async throws {
         try await BackupSite.with { site in

@@ -10,7 +10,7 @@ import Testing
 @testable import DqliteNode
 
 /// Nodes can find each other with DNS names that have the addresses of all of them.
-@Suite(.timeLimit(.minutes(2))) struct DiscoveryTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct DiscoveryTests {
     private static let names = [DqliteAddress.hostname("db", port: 9000), .hostname("spare", port: 9001)]
 
     /// Returns what a node at 10.0.0.1 or fd00::1 knows if DNS returns `hosts` for the first name.

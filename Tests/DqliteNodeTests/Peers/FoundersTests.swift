@@ -1,11 +1,12 @@
 import DqliteProtocol
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests the rules by which nodes with the same list of members form a cluster.
-@Suite struct FoundersTests {
+@Suite(.exclusive) struct FoundersTests {
     private static let founders = Founders(["b:1", "a:1", "c:1"].map { Founders.Founder(address: $0, role: .voter) })
     private static let cluster = ClusterID(created: 1, number: 5)
 

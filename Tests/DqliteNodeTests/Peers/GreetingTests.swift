@@ -4,12 +4,13 @@ import Logging
 import NIOCore
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The greetings with which nodes identify each other before they exchange messages.
-@Suite struct GreetingTests {
+@Suite(.exclusive) struct GreetingTests {
     private static let secret = Array("a secret of 27 characters..".utf8)
     private static let oldCluster = ClusterID(created: 1000, number: 7)
     private static let newCluster = ClusterID(created: 2000, number: 8)

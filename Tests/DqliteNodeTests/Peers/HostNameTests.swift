@@ -8,6 +8,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 /// A name whose lookups the test controls.
@@ -40,7 +41,7 @@ private final class Name: Sendable {
     func end() { self.ended.signal() }
 }
 
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct HostNameTests {
     private let resolver = HostResolver()
 

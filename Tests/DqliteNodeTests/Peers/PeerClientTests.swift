@@ -2,11 +2,12 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import NIOPosix
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(1))) struct PeerClientTests {
+@Suite(.exclusive, .timeLimit(.minutes(1))) struct PeerClientTests {
     /// Runs a server that passes each connection to `accept`.
     private func withServer(
         _ accept: @escaping @Sendable (any Channel) -> Void, _ body: (PeerClient) async throws -> Void

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DqliteNode
 
-@Suite(.realTime("UDP")) struct PeerEventLoopTests {
+@Suite(.exclusive, .realTime("UDP")) struct PeerEventLoopTests {
     @Test func clientsRunNoSQLOnEventLoopWithConnectionFromOtherNode() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let (loop, other) = (group.next(), group.next())

@@ -7,7 +7,7 @@ import Testing
 @testable import DqliteNode
 
 /// Sends damaged messages to a node on connections of all kinds.
-@Suite struct PeerRunTests {
+@Suite(.exclusive) struct PeerRunTests {
     /// Real messages with a few changed bytes reach more code than random bytes.
     @Test func changedMessagesRevealNoDefect() throws {
         var random = SeededRandom(seed: 1)

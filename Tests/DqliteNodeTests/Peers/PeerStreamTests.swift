@@ -6,12 +6,13 @@ import Logging
 import NIOCore
 import NIOEmbedded
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Streams to and from other nodes.
-@Suite struct PeerStreamTests {
+@Suite(.exclusive) struct PeerStreamTests {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     private static let cluster = ClusterID(created: 1, number: 5)
 

@@ -1,11 +1,12 @@
 import DqliteRaft
 import NIOCore
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Compares the encoding of Raft messages with recorded frames of C dqlite, which uses the same format.
-@Suite struct RaftCodecTests {
+@Suite(.exclusive) struct RaftCodecTests {
 
     /// Returns an edit that clears bytes that the sender did not initialize.
     private static func clearing(_ ranges: Range<Int>...) -> (inout [UInt8]) -> Void {

@@ -5,12 +5,13 @@ import DqliteWire
 import Logging
 import NIOCore
 import NIOPosix
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests greetings with nodes of the version that uses the secret exactly as it is written.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SecretUpgradeTests {
     private static let secret = "0123456789abcdef"
 

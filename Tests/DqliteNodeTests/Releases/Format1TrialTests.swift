@@ -2,12 +2,13 @@ import DqliteLog
 import DqliteRaft
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests the conversion of data directories that have format 1.
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(2)))
 struct Format1TrialTests {
     private static var log: LogConfiguration {
         var configuration = LogConfiguration()

@@ -1,10 +1,11 @@
 import DqliteNode
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Restores the continuous backups that the programs of earlier releases have stored. `record.py` describes them.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ReleasedBackupTests {
     /// A moment of the backup, with the changes since the previous one.
     private struct Moment: Decodable {

@@ -9,7 +9,7 @@ import Testing
 @testable import DqliteNode
 
 /// Starts and recovers the data directories of earlier releases.
-@Suite(.blocking, .serialized, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .serialized, .timeLimit(.minutes(2)))
 struct ReleasedClusterTests {
     @Test(
         arguments: RecordedCluster.releases,

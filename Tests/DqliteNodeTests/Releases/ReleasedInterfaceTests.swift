@@ -1,11 +1,12 @@
 import Foundation
 import NodeProcess
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Checks that the subcommands, flags, and variables of all releases still exist.
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct ReleasedInterfaceTests {
     /// A part of the output of `--experimental-dump-help`, which includes hidden flags.
     private struct Command: Decodable {

@@ -15,7 +15,7 @@ import Testing
 @testable import DqliteNode
 
 /// A node replaces only its damaged databases, with the copy of any member (rule 45).
-@Suite(.serialized, .timeLimit(.minutes(4))) struct DatabaseRepairTests {
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(4))) struct DatabaseRepairTests {
     private static let sum = "SELECT sum(length(v)) FROM t"
     /// With fewer rows, a leader still has the entries in memory when its small log has removed them.
     private static let rowsBeyondCache = 40

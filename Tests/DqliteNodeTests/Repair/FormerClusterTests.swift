@@ -2,12 +2,13 @@ import DqliteClient
 import Foundation
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// A node in repair waits for the cluster to which its old files belong (rule 45).
-@Suite(.serialized, .timeLimit(.minutes(3))) struct FormerClusterTests {
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(3))) struct FormerClusterTests {
     private typealias Node = LostDataTests.Member
 
     private let cluster = LostDataTests()

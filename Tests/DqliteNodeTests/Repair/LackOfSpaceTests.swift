@@ -12,7 +12,7 @@ import Testing
 @testable import DqliteEngine
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(3))) struct LackOfSpaceTests {
+@Suite(.exclusive, .timeLimit(.minutes(3))) struct LackOfSpaceTests {
     private let cluster = LostDataTests()
 
     /// Ends the member of a node as a failed installation does.

@@ -10,7 +10,7 @@ import Testing
 @testable import DqliteNode
 
 /// Damage to one node reaches no client and no other node, and the node repairs itself (rule 45).
-@Suite(.serialized, .timeLimit(.minutes(4))) struct RepairClusterTests {
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(4))) struct RepairClusterTests {
     private enum Change: CaseIterable {
         case changedByte, vacuum, olderFile, swappedFiles, missingFile, missingSegment, missingLog, emptyIdentity
         case onlyDatabases, otherIdentity

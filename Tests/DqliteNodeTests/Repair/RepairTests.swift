@@ -3,11 +3,12 @@ import DqliteRaft
 import Foundation
 import NIOPosix
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite(.timeLimit(.minutes(2))) struct RepairTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct RepairTests {
     @Test func singleNodeRefusesOnlyTheDamagedDatabase() async throws {
         try await withTemporaryDirectoryAsync { path in
             try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(RepairCluster.fill) } }

@@ -10,7 +10,7 @@
     import TestSupport
 
     /// Tests files from other tools, and checks those of `dqlite certificates` with openssl.
-    @Suite(.timeLimit(.minutes(3)))
+    @Suite(.exclusive, .timeLimit(.minutes(3)))
     struct CertificateFileTests {
         /// An intermediate authority, and a node whose certificate has its name only as an alternative name, as
         /// cert-manager issues it by default.

@@ -4,12 +4,13 @@ import Logging
 import NodeProcess
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The name of a database is only a name, whatever it contains.
-@Suite(.timeLimit(.minutes(2))) struct NameTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct NameTests {
     @Test(arguments: [
         ("a\n2026-01-01 error dqlite: b\u{1b}[2J", #""a\n2026-01-01 error dqlite: b\u{1B}[2J""#),
         ("a error=b", #""a error=b""#), ("a [DqliteNode] b", #""a [DqliteNode] b""#), (#""a" b"#, #""\"a\" b""#),

@@ -6,11 +6,12 @@
     import Foundation
     import NIOCore
     import Synchronization
+    import TestTraits
     import Testing
 
     @testable import DqliteNode
 
-    @Suite(.timeLimit(.minutes(3)))
+    @Suite(.exclusive, .timeLimit(.minutes(3)))
     struct PermissionTests {
         private static let list =
             "reader read shop\nwriter write shop\nadministrator administer\nneighbor write other\n"

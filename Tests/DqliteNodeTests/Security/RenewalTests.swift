@@ -9,7 +9,7 @@
     @testable import DqliteNode
 
     /// Replaces the certificate of a running node with one from openssl.
-    @Suite(.timeLimit(.minutes(3)))
+    @Suite(.exclusive, .timeLimit(.minutes(3)))
     struct RenewalTests {
         private static let functions = """
             set -e; key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"

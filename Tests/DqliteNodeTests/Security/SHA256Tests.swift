@@ -1,10 +1,11 @@
 #if TLS
     import TestSupport
+    import TestTraits
     import Testing
 
     @testable import DqliteNode
 
-    struct SHA256Tests {
+    @Suite(.exclusive) struct SHA256Tests {
         @Test func agreesWithSwiftCrypto() {
             var random = SeededRandom(seed: 1)
             for size in 0..<200 {

@@ -15,7 +15,7 @@
 
     @testable import DqliteNode
 
-    @Suite(.timeLimit(.minutes(2)))
+    @Suite(.exclusive, .timeLimit(.minutes(2)))
     struct TLSTests {
         @Test func bothSidesNameTheFlawOfAClient() async throws {
             try await SecureNode.with { node in

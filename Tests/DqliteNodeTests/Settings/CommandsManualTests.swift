@@ -1,10 +1,11 @@
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 /// Compares `docs/commands.md` with the help of the program. To rewrite the page, set `DQLITE_RECORD=1`.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct CommandsManualTests {
     private struct Command: Decodable {
         struct Argument: Decodable {

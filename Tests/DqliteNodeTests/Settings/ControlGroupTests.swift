@@ -1,11 +1,12 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests the memory limit of the cgroup, and the defaults that follow from it.
-@Suite struct ControlGroupTests {
+@Suite(.exclusive) struct ControlGroupTests {
     private static let version2 = "30 25 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
     private static let unlimited = "9223372036854771712\n"
 

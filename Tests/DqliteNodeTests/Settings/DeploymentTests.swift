@@ -6,7 +6,7 @@ import Testing
 @testable import DqliteNode
 
 /// Tests the installation of the program, and the settings in `Examples/Deployment`.
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct DeploymentTests {
     private static let root = URL(filePath: #filePath + "/../../../..").standardized
 

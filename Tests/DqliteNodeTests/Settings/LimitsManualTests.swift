@@ -1,4 +1,5 @@
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteClient
@@ -7,7 +8,7 @@ import Testing
 @testable import DqliteTransport
 
 /// Compares each row of `docs/limits.md` with the program.
-@Suite struct LimitsManualTests {
+@Suite(.exclusive) struct LimitsManualTests {
     private static func size(_ bytes: Int) -> String { Quantity.description(bytes: bytes) }
 
     /// The limits that no flag changes.

@@ -2,12 +2,13 @@ import Foundation
 import Logging
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests how flags and variables become the settings of a node.
-@Suite struct NodeSettingsTests {
+@Suite(.exclusive) struct NodeSettingsTests {
     private static let secret = "0123456789abcdef"
     private static let (a, b) = (DqliteAddress.hostname("a", port: 1), DqliteAddress.hostname("b", port: 2))
 

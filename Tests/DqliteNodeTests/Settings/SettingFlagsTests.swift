@@ -2,12 +2,13 @@ import DqliteClient
 import Foundation
 import NodeProcess
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Tests the flags and variables of the program `dqlite node`.
-@Suite(.blocking, .timeLimit(.minutes(2)))
+@Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct SettingFlagsTests {
     @Test func helpAndCompletionsHaveAllFlags() async throws {
         let released = """

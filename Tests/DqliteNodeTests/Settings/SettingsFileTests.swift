@@ -1,10 +1,11 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
-@Suite struct SettingsFileTests {
+@Suite(.exclusive) struct SettingsFileTests {
     private static let secret = "0123456789abcdef="
 
     private func read(_ data: Data, variables: [String: String] = [:]) throws -> NodeSettings {

@@ -1,11 +1,12 @@
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Compares the manual with the code. To rewrite its table of settings, set `DQLITE_RECORD=1`.
-@Suite struct SettingsManualTests {
+@Suite(.exclusive) struct SettingsManualTests {
     private static let root = URL(filePath: #filePath + "/../../../..").standardized
 
     /// The settings that most users need, which the manual lists first.

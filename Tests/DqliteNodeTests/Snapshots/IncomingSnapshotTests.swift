@@ -1,12 +1,13 @@
 import DqliteRaft
 import Foundation
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 @testable import DqliteNode
 
 /// The receiver of a snapshot rejects invalid messages and writes nothing outside its directory.
-@Suite struct IncomingSnapshotTests {
+@Suite(.exclusive) struct IncomingSnapshotTests {
     private let metadata = SnapshotContent.metadata(at: LogIndex(9), term: Term(2))
 
     private func withSnapshot(_ body: (IncomingSnapshot, DataDirectory) throws -> Void) throws {

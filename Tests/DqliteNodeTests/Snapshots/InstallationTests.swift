@@ -3,13 +3,14 @@ import DqliteRaft
 import Foundation
 import LogSimulation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 @testable import DqliteNode
 
 /// A snapshot replaces the databases of a node completely or not at all.
-@Suite struct InstallationTests {
+@Suite(.exclusive) struct InstallationTests {
     private static let names = ["one.db", "two.db"]
 
     /// A leader with a snapshot whose files changed while they were copied, and a stopped follower. The snapshot

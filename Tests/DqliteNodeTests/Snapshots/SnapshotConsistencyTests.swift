@@ -4,6 +4,7 @@ import DqliteRaft
 import DqliteThreads
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
@@ -11,7 +12,7 @@ import Testing
 
 /// A snapshot is copied while transactions and checkpoints continue. The log entries after its start make its databases
 /// consistent.
-@Suite struct SnapshotConsistencyTests {
+@Suite(.exclusive) struct SnapshotConsistencyTests {
     private static let name = "one.db"
 
     /// Starts a node that checkpoints after each transaction.

@@ -3,12 +3,13 @@ import DqliteRaft
 import DqliteWire
 import NIOCore
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The encoding of snapshot messages.
-@Suite struct SnapshotMessageTests {
+@Suite(.exclusive) struct SnapshotMessageTests {
     private static let chunk = ByteBuffer(bytes: Array(0..<77))
     private static let messages: [SnapshotMessage] = [
         .begin(

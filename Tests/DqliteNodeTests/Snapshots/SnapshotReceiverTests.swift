@@ -4,12 +4,13 @@ import Foundation
 import NIOCore
 import NIOEmbedded
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The receiver of a snapshot. The test acts as the sender.
-@Suite struct SnapshotReceiverTests {
+@Suite(.exclusive) struct SnapshotReceiverTests {
     private final class Receiving {
         let channel = EmbeddedChannel()
         let outcomes = Outcomes<SnapshotInstallation>()

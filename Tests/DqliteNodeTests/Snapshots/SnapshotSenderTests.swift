@@ -2,12 +2,13 @@ import DqliteProtocol
 import DqliteRaft
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// The sender of a snapshot. The test acts as the receiver.
-@Suite struct SnapshotSenderTests {
+@Suite(.exclusive) struct SnapshotSenderTests {
     private final class Sending {
         let channel = EmbeddedChannel()
         let outcomes = Outcomes<Void>()

@@ -5,12 +5,13 @@ import Foundation
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// Transfers snapshots between a sender and a receiver over a real socket.
-@Suite struct SnapshotTransferTests {
+@Suite(.exclusive) struct SnapshotTransferTests {
     /// Sends a snapshot over a socket, and returns the snapshot that the receiver has stored.
     private static func transfer(
         _ source: any SnapshotSource, _ metadata: SnapshotMetadata, to directory: DataDirectory

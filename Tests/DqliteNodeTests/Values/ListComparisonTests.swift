@@ -39,7 +39,7 @@ private final class PlainDatabase {
 }
 
 /// Compares lists on a node with `IN (?, ?, …)` in plain SQLite.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ListComparisonTests {
     private static let simple: [DqliteValue] = [
         nil, 0, 1, -1, 2, 10115, .integer(.min), .integer(1 << 53), "", "1", "1.0", " 1", "10115", "a", "A", "a ",

@@ -2,10 +2,11 @@ import DqliteClient
 import DqliteTesting
 import Foundation
 import TestSupport
+import TestTraits
 import Testing
 
 /// Checks stored forms, identifiers, and search patterns against SQLite's own functions.
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SQLiteValueTests {
     private static func withClient(_ body: (DqliteClient) async throws -> Void) async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in

@@ -1,9 +1,10 @@
 import Dqlite
 import DqliteTesting
+import TestTraits
 import Testing
 
 /// All kinds of closure follow the same rules, wherever they run.
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct ClosureKindTests {
     enum Kind: CaseIterable {
         case write, read, transaction, readOnly, nested, optimistic

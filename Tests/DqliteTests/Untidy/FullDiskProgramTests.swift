@@ -4,13 +4,14 @@ import DqliteTesting
 import Foundation
 import Synchronization
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 @testable import DqliteNode
 
 /// A program works whenever its node does (rule 72).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct FullDiskProgramTests {
     /// Makes a node wait for space, and returns when it runs again.
     private func restart(_ node: DqliteNode) async throws {

@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// Calls get neither the state of other calls, nor do they wait for their own callers (rule 71).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct SeparateCallTests {
     @Test func scriptLeavesNoTransactionToLaterCalls() async throws {
         try await Route.dqliteEncoding.with { client, witness async throws in

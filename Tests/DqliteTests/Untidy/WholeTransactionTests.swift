@@ -5,7 +5,7 @@ import TestTraits
 import Testing
 
 /// An outcome stays true, whatever the closure does afterwards (rule 70).
-@Suite(.timeLimit(.minutes(3)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct WholeTransactionTests {
     @Test(.realSockets, arguments: Route.writing) func writeStaysIfItsRowsAreNotRead(route: Route) async throws {
         try await route.with { client, witness async throws in
