@@ -159,7 +159,8 @@ struct BackupTests {
     }
 
     #if os(Linux)
-        @Test(.realTime("a node of C dqlite")) func errorNamesANodeOfCDqlite() async throws {
+        @Test(.realTime("a node of C dqlite"), TestServer.needsCDqlite)
+        func errorNamesANodeOfCDqlite() async throws {
             try await withTemporaryDirectoryAsync { path in
                 try await TestServer.cDqlite.run(in: path) { address in
                     let closed = "127.0.0.1:\(LoopbackPort.unassigned())"

@@ -11,7 +11,8 @@ import Testing
 struct ClientTests {
     #if os(Linux)
         /// Runs each test that has a server as its argument.
-        @Test(.realTime("a node of C dqlite")) func nodeOfCDqliteBehavesTheSame() async throws {
+        @Test(.realTime("a node of C dqlite"), TestServer.needsCDqlite)
+        func nodeOfCDqliteBehavesTheSame() async throws {
             try await self.clientRunsStatementsAndTransactions(.cDqlite)
             try await self.valuesAndErrorsAreTheSame(.cDqlite)
             try await self.manyParametersHaveCorrectValues(.cDqlite)

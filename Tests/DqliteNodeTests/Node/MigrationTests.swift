@@ -35,7 +35,8 @@ struct MigrationTests {
 
     #if os(Linux)
         /// Runs each test that has a server as its argument.
-        @Test(.realTime("a node of C dqlite")) func nodeOfCDqliteBehavesTheSame() async throws {
+        @Test(.realTime("a node of C dqlite"), TestServer.needsCDqlite)
+        func nodeOfCDqliteBehavesTheSame() async throws {
             try await self.pendingMigrationsAreAppliedInOrder(.cDqlite)
             try await self.changesToAppliedMigrationsAreRejected(.cDqlite)
             try await self.rebuildingParentTableKeepsChildren(.cDqlite)

@@ -4,6 +4,7 @@ import Foundation
 import Logging
 import NodeProcess
 import TestSupport
+import Testing
 
 /// A server with which the client is tested.
 enum TestServer {
@@ -79,6 +80,11 @@ enum TestServer {
     }
 
     #if os(Linux)
+        /// Skips a test where C dqlite is not installed. `.ci/run` installs it.
+        static let needsCDqlite = ConditionTrait.enabled(
+            if: ["/usr", "/usr/local"].contains { FileManager.default.fileExists(atPath: $0 + "/include/dqlite.h") },
+            "C dqlite (libdqlite-dev) is not installed")
+
         /// The program of the C dqlite node, which is compiled once.
         private static let cNode = Result {
             let source = URL(filePath: #filePath).appending(

@@ -120,7 +120,15 @@ struct Simulate: AsyncParsableCommand {
         var (count, failures, total) = (0, 0, SeedResult())
         try await self.forEachSeed(upTo: limit) { seed, core in
             var result = try await self.run(seed, on: core)
-            if self.twice, try await self.run(seed, on: core) != result { result.violation = "the runs differ" }
+            if self.twice, try await self.run(seed, on: core) != result {
+                result.violation = "the runs differ"
+                // The bit is ADDR_NO_RANDOMIZE.
+                let personality = try String(contentsOfFile: "/proc/self/personality", encoding: .utf8)
+                if (Int(personality.dropLast(), radix: 16) ?? 0) & 0x40000 == 0 {
+                    result.violation? +=
+                        ", because addresses are random; Docker needs --security-opt seccomp=unconfined"
+                }
+            }
             return result
         } proceeds: { seed, result in
             count += 1
