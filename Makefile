@@ -1,7 +1,7 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
 .PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak check-platforms
-.PHONY: simulate-programs package
+.PHONY: simulate-programs package test-release
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -34,13 +34,16 @@ package: ## Build tarballs and Debian packages of the program and the client for
 	@scripts/install-dependencies sqlite protobuf c-client openssl package
 	@scripts/package
 
-test: ## Build everything and run all tests
+test: ## Build and run the tests of all features
 	@scripts/install-dependencies sqlite sqlite-shell protobuf openssl \
-	    $(if $(filter Linux,$(shell uname)),c-dqlite shell python)
+	    $(if $(filter Linux,$(shell uname)),test-runner shell python)
 	@scripts/test
 
-test-long: ## Run the examples, fuzzing, longer simulations, and torture and crash tests (MINUTES=50, STAGES="A B")
+test-long: ## Run all tests at full size, the simulators, and the other harnesses (MINUTES=50, STAGES="A B")
 	@scripts/test-long $(or $(MINUTES),50) "$(STAGES)"
+
+test-release: ## Check the packages, sanitizers, planted defects, and older releases (STAGES="A B")
+	@scripts/test-long --release $(or $(MINUTES),50) "$(STAGES)"
 
 lint: ## Check formatting and prose, and run the linters for other languages
 	@scripts/install-dependencies sqlite lint pip
@@ -101,7 +104,7 @@ soak: ## Run a real cluster without a pause, and check that nothing keeps growin
 	    $(if $(filter-out no,$(SMALL_BOUNDS)),--small-bounds)
 
 compare-queries: ## Compare generated functions with the results of random statements (SECONDS=60)
-	@scripts/install-dependencies sqlite pip
+	@scripts/install-dependencies sqlite micromamba
 	@scripts/compare-queries --seconds $(or $(SECONDS),60)
 
 fuzz: ## Feed random bytes to the decoders (SECONDS_PER_TARGET=60)

@@ -4,6 +4,9 @@ import PackageDescription
 /// Only `.ci/run` makes warnings errors. Xcode rejects that setting in a dependency, and later compilers warn more.
 let isStrict = Context.environment["SWIFT_DQLITE_WARNINGS_AS_ERRORS"] == "yes"
 
+/// Only `scripts/build-release --for-tests` sets this. SwiftPM rejects its unsafe flags in a dependency.
+let isForLongTests = Context.environment["SWIFT_DQLITE_LONG_TESTS"] == "yes"
+
 /// Settings for all Swift targets.
 var settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
@@ -12,9 +15,16 @@ var settings: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
 ]
 if isStrict { settings.append(.treatAllWarnings(as: .error)) }
+if isForLongTests { settings.append(.unsafeFlags(["-enable-testing"])) }
 
 let withTLS = TargetDependencyCondition.when(traits: ["TLS"])
 let withS3 = TargetDependencyCondition.when(traits: ["S3"])
+
+let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
+let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
+let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
+let serviceLifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 
 let package = Package(
     name: "swift-dqlite",
@@ -65,7 +75,7 @@ let package = Package(
         .target(name: "CDqliteProtocol", linkerSettings: [.linkedLibrary("protobuf-c")]),
         .target(
             name: "DqliteFraming",
-            dependencies: ["DqliteProtocol", "DqliteWire", .product(name: "NIOCore", package: "swift-nio")],
+            dependencies: ["DqliteProtocol", "DqliteWire", nioCore],
             swiftSettings: settings),
 
         // The client for C and other languages. `make install-c` builds it without Swift.
@@ -82,15 +92,14 @@ let package = Package(
 
         // The escaping of users' text in the log.
         .target(
-            name: "DqliteLogging", dependencies: [.product(name: "Logging", package: "swift-log")],
+            name: "DqliteLogging", dependencies: [logging],
             swiftSettings: settings),
 
         // Host names and outgoing connections.
         .target(
             name: "DqliteTransport",
             dependencies: [
-                "DqliteFiles", "DqliteMembership", "DqliteThreads", .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
+                "DqliteFiles", "DqliteMembership", "DqliteThreads", nioCore, nioPosix,
                 .product(name: "NIOEmbedded", package: "swift-nio", condition: withTLS),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
                 .product(name: "NIOTLS", package: "swift-nio", condition: withTLS),
@@ -124,39 +133,30 @@ let package = Package(
             name: "DqliteEngine",
             dependencies: [
                 "CChecksum", "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteFiles", "DqliteProtocol",
-                "DqliteRaft",
-                "DqliteSQL",
-                "DqliteThreads", "DqliteWire",
+                "DqliteRaft", "DqliteSQL", "DqliteThreads", "DqliteWire",
             ],
             swiftSettings: settings),
         .target(
             name: "DqliteNode",
             dependencies: [
                 "CChecksum", "DqliteEngine", "DqliteFiles", "DqliteFraming", "DqliteLog", "DqliteLogging",
-                "DqliteMembership",
-                "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
-                .product(name: "Logging", package: "swift-log"),
+                "DqliteMembership", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues",
+                "DqliteWire", logging,
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
                 .product(name: "Crypto", package: "swift-crypto", condition: withS3),
                 .product(name: "Metrics", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
+                nioCore,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
+                nioPosix,
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withS3),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                serviceLifecycle,
             ],
             swiftSettings: settings),
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
                 "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteSQL",
-                "DqliteTransport",
-                "QueryGeneration",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "DqliteTransport", "QueryGeneration", argumentParser, logging, nioCore, nioPosix, serviceLifecycle,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             swiftSettings: settings),
@@ -165,41 +165,30 @@ let package = Package(
         .target(
             name: "Dqlite",
             dependencies: [
-                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol",
-                .product(name: "Logging", package: "swift-log"), .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol", logging, nioCore,
+                serviceLifecycle,
             ],
             swiftSettings: settings),
 
         // Clusters for the tests of applications.
         .target(
             name: "DqliteTesting",
-            dependencies: [
-                "Dqlite", "DqliteClient", "DqliteNode",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
+            dependencies: ["Dqlite", "DqliteClient", "DqliteNode", logging, nioCore, nioPosix, serviceLifecycle],
             swiftSettings: settings),
 
         // Client. It exports DqliteValues, which is separate so that Swift rejects a second conformance of `Decimal`
         // and other Foundation types. Swift ignores one if the first is in the module of the protocol.
         .target(
             name: "DqliteValues",
-            dependencies: ["DqliteProtocol", "DqliteWire", .product(name: "NIOCore", package: "swift-nio")],
+            dependencies: ["DqliteProtocol", "DqliteWire", nioCore],
             swiftSettings: settings),
         .target(
             name: "DqliteClient",
             dependencies: [
                 "DqliteFiles", "DqliteFraming", "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteSQL",
-                "DqliteThreads",
-                "DqliteTransport", "DqliteValues", "DqliteWire",
+                "DqliteThreads", "DqliteTransport", "DqliteValues", "DqliteWire",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                logging, nioCore, nioPosix, serviceLifecycle,
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
             ],
             swiftSettings: settings),
@@ -207,33 +196,27 @@ let package = Package(
         .target(
             name: "DqliteServerStores",
             dependencies: [
-                "CDqliteSQLite", "DqliteClient", .product(name: "NIOPosix", package: "swift-nio"),
+                "CDqliteSQLite", "DqliteClient", nioPosix,
                 .product(name: "Yams", package: "Yams"),
             ],
             swiftSettings: settings),
         .executableTarget(
             name: "demo",
             dependencies: [
-                "CDqliteSQLite", "DqliteClient", "DqliteNode", "NodeProcess",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "CDqliteSQLite", "DqliteClient", "DqliteNode", "NodeProcess", argumentParser, logging, nioCore,
+                serviceLifecycle,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             path: "Examples/Demo", swiftSettings: settings),
 
         .target(
-            name: "BenchmarkSupport", dependencies: [.product(name: "NIOCore", package: "swift-nio")],
+            name: "BenchmarkSupport", dependencies: [nioCore],
             path: "Benchmarks/BenchmarkSupport", swiftSettings: settings),
         .executableTarget(
             name: "cluster-benchmark",
             dependencies: [
                 "BenchmarkSupport", "DqliteClient", "DqliteFraming", "DqliteProtocol", "NodeProcess", "TestSupport",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
+                argumentParser, logging, nioCore, nioPosix,
             ],
             path: "Benchmarks/ClusterBenchmark", exclude: ["CNode"], swiftSettings: settings),
         .target(name: "AllocationCounter", path: "Benchmarks/AllocationCounter"),
@@ -246,24 +229,20 @@ let package = Package(
             path: "Benchmarks/CodecBenchmark", swiftSettings: settings),
         .executableTarget(
             name: "copy-benchmark",
-            dependencies: [
-                "BenchmarkSupport", "Dqlite", .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
+            dependencies: ["BenchmarkSupport", "Dqlite", logging, serviceLifecycle],
             path: "Benchmarks/CopyBenchmark", swiftSettings: settings),
         .executableTarget(
             name: "embedded-benchmark",
             dependencies: [
-                "AllocationCounter", "BenchmarkSupport", "CDqliteSQLite", "Dqlite", "TestSupport",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "AllocationCounter", "BenchmarkSupport", "CDqliteSQLite", "Dqlite", "TestSupport", logging,
+                serviceLifecycle,
             ],
             path: "Benchmarks/EmbeddedBenchmark", swiftSettings: settings),
 
         // Generator for the protocol's code and documentation.
         .executableTarget(
             name: "ProtocolGenerator",
-            dependencies: ["DqliteWire", .product(name: "ArgumentParser", package: "swift-argument-parser")],
+            dependencies: ["DqliteWire", argumentParser],
             path: "Generator/ProtocolGenerator", swiftSettings: settings),
 
         // Generator for typed queries. Applications build it too, so it needs no other package.
@@ -299,19 +278,15 @@ let package = Package(
             name: "torture",
             dependencies: [
                 "Dqlite", "DqliteFraming", "DqliteNode", "DqliteProtocol", "DqliteRaft", "NodeProcess", "TestSupport",
-                "Crowd", "TortureChecks", "UntidyPrograms",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                "Crowd", "TortureChecks", "UntidyPrograms", argumentParser, logging, nioCore, nioPosix,
+                serviceLifecycle,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             path: "Tests/Harnesses/Torture/Command", swiftSettings: settings),
         // The examples of docs/functions.md. Its generated files are committed, because they need an extension.
         .executableTarget(
             name: "vector-search",
-            dependencies: ["Dqlite", "DqliteTesting", "TestSupport", .product(name: "Logging", package: "swift-log")],
+            dependencies: ["Dqlite", "DqliteTesting", "TestSupport", logging],
             path: "Tests/VectorSearch", exclude: ["Migrations", "Queries", "queries.conf"], swiftSettings: settings),
         .target(
             name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/Harnesses/Soak/Checks",
@@ -320,35 +295,20 @@ let package = Package(
             name: "soak",
             dependencies: [
                 "BenchmarkSupport", "Crowd", "DqliteClient", "DqliteProtocol", "NodeProcess", "SoakChecks",
-                "TestSupport",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
+                "TestSupport", argumentParser, logging,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             path: "Tests/Harnesses/Soak/Command", swiftSettings: settings),
 
-        // Tests.
-        .testTarget(
-            name: "SoakTests", dependencies: ["NodeProcess", "SoakChecks", "TestSupport"], swiftSettings: settings),
-        .testTarget(
-            name: "TortureTests",
-            dependencies: [
-                "NodeProcess", "TestSupport", "TortureChecks", "UntidyPrograms", "torture",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
+        // Tests. A dependency on a program makes SwiftPM build it with them.
         .testTarget(
             name: "UntidyProgramTests",
-            dependencies: [
-                "Dqlite", "DqliteTesting", "UntidyPrograms", .product(name: "Logging", package: "swift-log"),
-            ],
+            dependencies: ["Dqlite", "DqliteTesting", "UntidyPrograms", logging],
             swiftSettings: settings),
         .testTarget(name: "ArchitectureTests", swiftSettings: settings),
         .testTarget(
-            name: "DqliteCommandTests", dependencies: ["CDqliteSQLite", "NodeProcess", "TestSupport"],
+            name: "DqliteCommandTests", dependencies: ["CDqliteSQLite", "DqliteCommand", "NodeProcess", "TestSupport"],
             swiftSettings: settings),
-        .testTarget(name: "DemoTests", dependencies: ["demo"], swiftSettings: settings),
         .target(
             name: "CReplicaPagerPrograms", dependencies: ["CReplicaPager"],
             path: "Tests/CReplicaPagerTests/Programs", exclude: ["main.c"]),
@@ -357,9 +317,7 @@ let package = Package(
             swiftSettings: settings),
         .testTarget(
             name: "DqliteFramingTests",
-            dependencies: [
-                "DqliteFraming", "DqliteProtocol", "DqliteWire", .product(name: "NIOCore", package: "swift-nio"),
-            ],
+            dependencies: ["DqliteFraming", "DqliteProtocol", "DqliteWire", nioCore],
             swiftSettings: settings),
         // Messages that are generated from a test schema, which uses features that the real schema does not use.
         .target(
@@ -390,10 +348,7 @@ let package = Package(
         // Compares inferred types with the results of random statements.
         .executableTarget(
             name: "compare-queries",
-            dependencies: [
-                "CDqliteSQLite", "QueryGeneration", "TestSupport",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
+            dependencies: ["CDqliteSQLite", "QueryGeneration", "TestSupport", argumentParser],
             path: "Tests/Harnesses/QueryComparison", swiftSettings: settings),
         // Compiles the expected code of all test cases. Each file is named `query.swift`, but file names in a module
         // must be unique. `Compiled` therefore contains links with other names.
@@ -409,10 +364,7 @@ let package = Package(
         // Runs the expected code of all test cases on a node, and compares it with plain SQLite.
         .testTarget(
             name: "GeneratedQueryTests",
-            dependencies: [
-                "CDqliteSQLite", "DqliteTesting", "GoldenQueries", .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
+            dependencies: ["CDqliteSQLite", "DqliteTesting", "GoldenQueries", logging, nioCore],
             swiftSettings: settings),
         // Uses the plugin as an application does, with the examples of docs/queries.md.
         .testTarget(
@@ -431,20 +383,15 @@ let package = Package(
             name: "DqliteSimulation",
             dependencies: [
                 "CReplicaPager", "DqliteEngine", "DqliteFiles", "DqliteLog", "DqliteNode", "DqliteProtocol",
-                "DqliteRaft",
-                "DqliteThreads", "DqliteWire", "LogSimulation", "TestSupport", "TortureChecks",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
+                "DqliteRaft", "DqliteThreads", "DqliteWire", "LogSimulation", "TestSupport", "TortureChecks", logging,
+                nioCore,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ],
             path: "Tests/Harnesses/Events/Cluster", swiftSettings: settings),
         .executableTarget(
             name: "simulate",
-            dependencies: ["DqliteSimulation", .product(name: "ArgumentParser", package: "swift-argument-parser")],
+            dependencies: ["DqliteSimulation", argumentParser],
             path: "Tests/Harnesses/Events/Command", swiftSettings: settings),
-        .testTarget(
-            name: "DqliteSimulationTests", dependencies: ["DqliteLog", "DqliteSimulation", "TestSupport"],
-            swiftSettings: settings),
         .testTarget(
             name: "DqliteRaftTests", dependencies: ["DqliteFuzzing", "DqliteRaft", "TestSupport"],
             swiftSettings: settings),
@@ -459,27 +406,22 @@ let package = Package(
             name: "DqliteLogTests",
             dependencies: [
                 "DqliteFiles", "DqliteLog", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire",
-                "LogSimulation",
-                "TestSupport",
+                "LogSimulation", "TestSupport", "log-appender",
             ],
             exclude: ["Golden"], swiftSettings: settings),
         .testTarget(
             name: "DqliteEngineTests",
             dependencies: [
                 "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteEngine", "DqliteFiles", "DqliteProtocol",
-                "DqliteRaft",
-                "DqliteThreads", "DqliteWire",
-                "TestSupport",
+                "DqliteRaft", "DqliteThreads", "DqliteWire", "TestSupport",
             ],
             swiftSettings: settings),
         .testTarget(
             name: "DqliteClientTests",
             dependencies: [
-                "DqliteClient", "DqliteFraming", "DqliteProtocol", "DqliteWire", "TestSupport",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
+                "DqliteClient", "DqliteFraming", "DqliteProtocol", "DqliteWire", "TestSupport", logging, nioCore,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
+                nioPosix,
             ],
             swiftSettings: settings),
         .testTarget(
@@ -490,38 +432,50 @@ let package = Package(
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
-                .product(name: "Logging", package: "swift-log"),
+                logging,
                 .product(name: "MetricsTestKit", package: "swift-metrics"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                nioCore, nioPosix, serviceLifecycle,
             ],
             swiftSettings: settings),
         .testTarget(
             name: "DqliteNodeTests",
             dependencies: [
                 "CReplicaPager", "CDqliteSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteEngine",
-                "DqliteFiles", "DqliteFraming", "DqliteLog",
-                "DqliteNode", "DqliteProtocol", "DqliteRaft", "DqliteTesting", "DqliteThreads", "DqliteTransport",
-                "DqliteWire", "LogSimulation", "NodeProcess", "TestSupport",
+                "DqliteFiles", "DqliteFraming", "DqliteLog", "DqliteNode", "DqliteProtocol", "DqliteRaft",
+                "DqliteTesting", "DqliteThreads", "DqliteTransport", "DqliteWire", "LogSimulation", "NodeProcess",
+                "TestSupport",
                 .product(name: "Crypto", package: "swift-crypto", condition: withTLS),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
+                logging, nioCore,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
+                nioPosix,
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: withTLS),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+                serviceLifecycle,
             ],
             exclude: ["Releases/Fixtures", "Releases/record.py"], swiftSettings: settings),
     ],
     swiftLanguageModes: [.v6]
 )
 
-for target in package.targets where target.isTest { target.dependencies.append("TestTraits") }
+// These test the harnesses and the demo, which `make test` thus need not compile.
+if isForLongTests {
+    package.targets += [
+        .testTarget(name: "DemoTests", dependencies: ["demo"], swiftSettings: settings),
+        .testTarget(
+            name: "DqliteSimulationTests", dependencies: ["DqliteLog", "DqliteSimulation", "TestSupport"],
+            swiftSettings: settings),
+        .testTarget(
+            name: "SoakTests", dependencies: ["NodeProcess", "SoakChecks", "TestSupport"], swiftSettings: settings),
+        .testTarget(
+            name: "TortureTests",
+            dependencies: [
+                "NodeProcess", "TestSupport", "TortureChecks", "UntidyPrograms", "torture", nioCore, nioPosix,
+            ],
+            swiftSettings: settings),
+    ]
+}
 
-// For a filtered run, `scripts/test` names test targets and files to omit, as `TARGET` or `TARGET/PATH`.
-for name in Context.environment["SWIFT_DQLITE_OMITTED_TESTS"]?.split(separator: " ") ?? [] {
-    let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
-    if parts.count == 1 { package.targets.removeAll { $0.name == parts[0] } }
-    package.targets.first { $0.name == parts[0] }?.exclude.append(parts[1])
+for target in package.targets where target.isTest {
+    target.dependencies.append("TestTraits")
+    // Optimizing the tests themselves would take longer than running them.
+    if isForLongTests { target.swiftSettings?.append(.unsafeFlags(["-Onone"])) }
 }

@@ -6,10 +6,11 @@ minutes_and_seconds() { echo "$(($1 / 60)) min $(($1 % 60)) s"; }
 failed_stages=
 
 stage() { # NAME COMMAND...: if the command fails, ends the script, or with KEEP_GOING=yes, lets end_stages fail
-    local name=$1 start=$SECONDS
+    local name=$1 start=$SECONDS TIMEFORMAT="=== $1: %0U s of CPU time in programs, and %0S s in the kernel"
     shift
     echo "=== $name"
-    if "$@"; then
+    # The subshell keeps the time of other stages out, which may end in the background meanwhile.
+    if (time "$@"); then
         echo "=== $name: $(minutes_and_seconds $((SECONDS - start)))"
     else
         echo "=== $name FAILED after $(minutes_and_seconds $((SECONDS - start)))"

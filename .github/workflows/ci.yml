@@ -24,6 +24,25 @@ jobs:
       - run: apt-get update && apt-get install -y make
       - run: .ci/run
 
+  # README's commands, with the oldest and the newest Swift.
+  ubuntu:
+    runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ["swift:6.2-noble", "swift:latest"]
+    container:
+      image: ${{ matrix.image }}
+      options: --security-opt seccomp=unconfined
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: apt-get update && apt-get install -y make libsqlite3-dev
+      - run: make demo
+      - run: make test
+
   macos:
     runs-on: macos-26
     timeout-minutes: 60

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DqliteEngine
 
-/// The first test can fail only with a library that has STAT4, as in `scripts/with-newer-sqlite`.
+/// The first test can fail only with a library that has STAT4, as in `scripts/with-sqlite`.
 @Suite("The query planner", .exclusive)
 struct EngineQueryPlannerTests {
     /// Runs a query with three parameters on an analyzed table, and returns one of its counters.

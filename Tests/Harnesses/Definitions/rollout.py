@@ -8,7 +8,7 @@ from pathlib import Path
 
 from local_nodes import LocalNode, local_nodes, wait_until
 
-NEWER_SQLITE = Path(__file__).resolve().parents[3] / "scripts/with-newer-sqlite"
+NEWER_SQLITE = [str(Path(__file__).resolve().parents[3] / "scripts/with-sqlite"), "newest"]
 QUERIES = [
     "SELECT name FROM tag ORDER BY name",
     "SELECT name FROM tag WHERE owner = 1 ORDER BY name",
@@ -38,7 +38,7 @@ class Service:
         self.file.touch()
 
     def start(self, node: LocalNode, release: int, waits: bool = True) -> None:
-        command: list[str | Path] = [NEWER_SQLITE] if release > 1 else []
+        command: list[str | Path] = [*NEWER_SQLITE] if release > 1 else []
         command += [self.programs / "torture", "release-copy", "--release", str(release), "--events", self.file]
         settings = {"DQLITE_ADDRESS": node.address, "DQLITE_MEMBERS": self.members, "DQLITE_DATA": str(node.folder)}
         node.launch(command, waits, settings)
@@ -119,7 +119,7 @@ def check_copies(service: Service) -> None:
 def main() -> None:
     programs = Path(sys.argv[1]).resolve()
     version = [programs / "dqlite", "--version"]
-    assert subprocess.check_output(version) != subprocess.check_output([NEWER_SQLITE, *version]), "SQLite is the same"
+    assert subprocess.check_output(version) != subprocess.check_output([*NEWER_SQLITE, *version]), "SQLite is the same"
     with local_nodes("", 3) as nodes:
         service = Service(programs, nodes)
         deploy(service)
