@@ -156,7 +156,7 @@ struct EnginePartTests {
 
     @Test("until the cluster accepts parts, a transaction must fit into one entry")
     func olderCluster() throws {
-        let engine = try TestEngine {
+        let engine = try TestEngine(version: .oldest) {
             Self.useParts(&$0)
             $0.maximumEntrySize = 20 * 4096
         }

@@ -15,7 +15,7 @@ struct EngineSteadyLoadTests {
 
     @Test("the WALs are reset while transactions that read always overlap, and each keeps its snapshot")
     func overlappingReaders() throws {
-        let engine = try TestEngine { $0.checkpointPages = Self.checkpointPages }
+        let engine = try TestEngine { ($0.checkpointPages, $0.postponedPages) = (Self.checkpointPages, 0) }
         let (writer, readers) = (try engine.session(), try (0..<3).map { _ in try engine.session() })
         let database = writer.session.database
         try writer.exec("CREATE TABLE t (a INTEGER PRIMARY KEY, n, b)")

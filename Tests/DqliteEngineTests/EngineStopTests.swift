@@ -329,6 +329,7 @@ struct EngineStopTests {
     @Test("a request is rejected if too many requests wait for a thread, and the waiting requests still run")
     func tooManyRequests() throws {
         let engine = try TestEngine {
+            $0.callerMayRunSQL = { false }
             $0.maximumThreads = 1
             $0.maximumShortRead = .seconds(600)
             $0.maximumWaitingRequests = 2

@@ -44,8 +44,8 @@ final class Database: AlarmTarget {
         var queue = WriterQueue()
         /// The sessions that have the database open, by number.
         var sessions: [UInt64: any DatabaseSession] = [:]
-        /// The time of the next alarm. One alarm serves all deadlines of the database.
-        var alarm: Instant?
+        /// The times of the alarms that are set, with the next one last. Each serves all deadlines of the database.
+        var alarms: [Instant] = []
         /// The numbers of the sessions with an overlay connection, and the memory of their connections in bytes.
         var overlaySessions: [UInt64: Int] = [:]
         /// The total memory of the overlay connections, in bytes.
@@ -254,7 +254,7 @@ final class Database: AlarmTarget {
     private func alarm(now: Instant) {
         var expired: [((any DatabaseSession)?, WriterQueue.Expiry)] = []
         let deadline = self.state.withLock { state -> Instant? in
-            if let alarm = state.alarm, alarm <= now { state.alarm = nil }
+            state.alarms.removeAll { $0 <= now }
             for expiry in state.queue.expire(now: now) {
                 expired.append((state.sessions[expiry.waiter.owner], expiry))
             }
@@ -284,8 +284,8 @@ final class Database: AlarmTarget {
     /// Sets an alarm for `instant`, unless an earlier one is set. That one sets the next alarm when it fires.
     func setAlarm(at instant: Instant) {
         let isNext = self.state.withLock { state in
-            if let alarm = state.alarm, alarm <= instant { return false }
-            state.alarm = instant
+            if let alarm = state.alarms.last, alarm <= instant { return false }
+            state.alarms.append(instant)
             return true
         }
         if isNext { self.parts.clock.schedule(self, at: instant) }

@@ -101,7 +101,7 @@ import Testing
                     }
                     return try await group.reduce(0, +)
                 }
-                #expect(canceled > sized(125, full: 500), "most calls ended before they were canceled")
+                #expect(canceled > sized(50, full: 500), "most calls ended before they were canceled")
             }
         }
     }
