@@ -172,6 +172,7 @@ import Testing
 
     @Test(arguments: [
         "ANALYZE", "BEGIN; ANALYZE t; COMMIT", "SELECT 1 FROM t WHERE a = 0 AND b = 77; PRAGMA optimize",
+        "PRAGMA analysis_limit = 400; ANALYZE",
         "UPDATE sqlite_stat1 SET stat = iif(idx = 'by_a', '6100 3000', '6100 1')",
     ])
     func newStatisticsReachAllConnections(_ sql: String) throws {

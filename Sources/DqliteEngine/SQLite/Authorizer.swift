@@ -384,6 +384,7 @@ final class Authorizer {
             self.findings.pragmaIsOfDatabase = !writes && PragmaPolicy.isOfDatabase(name)
             if self.view == .committed, !self.findings.pragmaIsOfDatabase { return self.isForOverlay() }
             self.findings.pragmaWrites = writes
+            if writes { self.findings.replacement = PragmaPolicy.replacement(of: name, argument: argument) }
             if writes, Self.isTemporary(database) {
                 if self.isStateless { return self.rejectSetting("temp.\(name)") }
                 (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)

@@ -1,3 +1,5 @@
+internal import CDqliteSQLite
+
 /// The PRAGMAs that clients may use. All others are rejected.
 enum PragmaPolicy {
     enum Decision: Equatable {
@@ -19,6 +21,20 @@ enum PragmaPolicy {
         case rejected(String)
     }
 
+    /// Whether an ANALYZE that stops at a limit would record its tables as empty. From 3.46 on, SQLite does that if a
+    /// connection has turned STAT4 off, as ours have.
+    private static let miscountsWithLimit: Bool =
+        sqlite3_libversion_number() >= 3_046_000 && sqlite3_compileoption_used("ENABLE_STAT4") != 0
+
+    /// Returns the SQL that has to run instead of an allowed PRAGMA, or `nil`.
+    static func replacement(of name: String, argument: String?) -> String? {
+        guard self.miscountsWithLimit, name.lowercased() == "optimize" else { return nil }
+        let text: String = argument?.lowercased() ?? "0xfffe"
+        let mask: Int32 = (text.hasPrefix("0x") ? Int32(text.dropFirst(2), radix: 16) : Int32(text)) ?? 0
+        let limitsAnalysis: Int32 = 0x10
+        return mask & limitsAnalysis == 0 ? nil : "PRAGMA optimize = \(mask & ~limitsAnalysis)"
+    }
+
     /// Decides whether to allow `PRAGMA name`, `PRAGMA name = argument`, or `PRAGMA name(argument)`.
     static func decide(_ name: String, argument: String?, maximumCacheSize: Int) -> Decision {
         let name = name.lowercased()
@@ -29,6 +45,8 @@ enum PragmaPolicy {
         // These values are stored in the database.
         case "user_version", "application_id":
             return .allowed(writes: argument != nil)
+        case "analysis_limit" where argument != nil && self.miscountsWithLimit:
+            return .fixed(result: "SELECT 0 AS analysis_limit")
         case "optimize", "incremental_vacuum":
             return .allowed(writes: true)
         case "shrink_memory":

@@ -203,7 +203,7 @@ final class Statement {
             let statement = try self.standIn([.writes, .needsOverlay, .defersReindex], on: connection)
             return Compiled(statement: statement, tail: tail)
         }
-        if let replacement = authorizer.findings.replacement {
+        if let replacement = authorizer.findings.replacement, sqlite3_stmt_isexplain(handle) == 0 {
             sqlite3_finalize(handle)
             handle = try self.compile(replacement, on: connection)
         }
