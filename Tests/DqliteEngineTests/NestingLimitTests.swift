@@ -23,10 +23,13 @@ struct NestingLimitTests {
         let engine = try TestEngine()
         let session = try engine.session()
         let error = failure { try session.query(Self.query(levels: levels, depth: depth)) }
-        #expect(error?.message.contains("too large") ?? false || error?.message.contains("too complex") ?? false)
+        #expect(error?.message.contains(/too (large|complex|deep)/) == true)
     }
 
-    @Test("statements within the limits run", arguments: [(10, 900), (70, 100), (300, 10)])
+    /// SQLite 3.54 also counts the subqueries toward the depth of an expression.
+    @Test(
+        "statements within the limits run",
+        arguments: [(10, 900), (70, 100), (sqlite3_libversion_number() < 3_054_000 ? 300 : 90, 10)])
     func allowedNesting(levels: Int, depth: Int) throws {
         let engine = try TestEngine()
         let session = try engine.session()
@@ -117,6 +120,6 @@ struct NestingLimitTests {
         try session.exec("INSERT INTO t500 VALUES (1)")
         #expect(try session.query("SELECT a FROM t0").rows == [[.integer(1)]])
         let error = failure { try session.exec("INSERT INTO t\(count) VALUES (1)") }
-        #expect(error?.message.contains("nested too deeply") ?? false, "\(error?.message ?? "")")
+        #expect(error?.message.contains("nested too deep") ?? false, "\(error?.message ?? "")")
     }
 }

@@ -40,7 +40,9 @@
                             let error = await #expect(throws: DqliteError.self) {
                                 try await connection.execute(DqliteQuery(unsafeSQL: sql))
                             }
-                            #expect(error?.server?.extendedResultCode == 7)
+                            // SQLite 3.54 refuses the first statement itself.
+                            let isTooDeep = error?.server?.message.contains("nested too deep") == true
+                            #expect(error?.server?.extendedResultCode == 7 || isTooDeep)
                             #expect(try node.residentSize() < 300 << 20)
                         }
                         try await connection.execute("INSERT INTO t VALUES (randomblob(5000000))")

@@ -165,7 +165,12 @@ bool is_simulated(void) {
 
 // The parent waits until this process has joined.
 __attribute__((constructor)) static void begin(void) {
-    is_simulated();
+    if (!is_simulated()) return;
+    // With its lookaside allocator, SQLite can run an endless statement without a call of glibc. No other thread would
+    // get a turn to interrupt it.
+    enum { SQLITE_CONFIG_LOOKASIDE = 13 };
+    int (*configure)(int, ...) = dlsym(RTLD_DEFAULT, "sqlite3_config");
+    if (configure) configure(SQLITE_CONFIG_LOOKASIDE, 0, 0);
 }
 
 // The ID has an effect on a run, but a test may compare it with that of the process that it has started.
