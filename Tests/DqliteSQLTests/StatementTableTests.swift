@@ -138,7 +138,8 @@ import Testing
                     }
                     return hasEnded
                 }
-                let text = String(decoding: prefix, as: UTF8.self)
+                // For SQLite 3.54, a comment is complete only at the end of its line.
+                let text = String(decoding: prefix, as: UTF8.self) + "\n"
                 #expect(isComplete == (sqlite3_complete(text) != 0), "\(text)")
             }
         }
