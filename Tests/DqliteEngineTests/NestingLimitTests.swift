@@ -106,7 +106,7 @@ struct NestingLimitTests {
         }
     }
 
-    @Test("nested triggers do not overflow the stack")
+    @Test("nested triggers do not overflow the stack", .fullSizeOnly)
     func triggers() throws {
         let engine = try TestEngine()
         let session = try engine.session()

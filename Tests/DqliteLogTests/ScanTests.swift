@@ -74,7 +74,7 @@ import Testing
                 }
                 scanned.update { $0 = result }
             }
-            for term in UInt64(2)...sized(8, full: 60) {
+            for term in UInt64(2)...sized(3, full: 60) {
                 try log.save(HardState(term: Term(term)))
                 let start = log.lastIndex.rawValue + 1
                 try log.appendAndWait((start..<start + 40).map { LogTests.entry($0, term: term) })
@@ -83,7 +83,7 @@ import Testing
             }
             isDone.withLock { $0 = true }
             #expect(try scanned.wait { $0 }.get() > 0)
-            #expect(log.damage == nil && log.firstIndex > LogIndex(sized(200, full: 2000)))
+            #expect(log.damage == nil && log.firstIndex > LogIndex(sized(1, full: 2000)))
         }
     }
 

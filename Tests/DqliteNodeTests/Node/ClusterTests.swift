@@ -107,7 +107,7 @@ import Testing
                             return count
                         }
                     }
-                    for _ in 0..<20 {
+                    for _ in 0..<sized(4, full: 20) {
                         let leader = try await cluster.leader()
                         try await work.waitForSteps(64)
                         try await cluster.node(leader)?.transferLeadership()

@@ -170,14 +170,18 @@ struct ImportTests {
     }
 
     /// Each schema is created with a built-in name, which is then replaced with one that only an application has.
-    @Test(arguments: [
-        ("CREATE TABLE u (a CHECK (a > 0)); INSERT INTO u VALUES (1)", "a > 0", "a < 0"),
-        ("CREATE TABLE u (a INT); INSERT INTO u VALUES (NULL)", "a INT", "a INT NOT NULL"),
-        ("CREATE VIRTUAL TABLE u USING fts5 (a); INSERT INTO u VALUES (1)", "fts5", "mine"),
-        ("CREATE TABLE u (a COLLATE nocase)", "nocase", "mine"),
-        ("CREATE TABLE u (a COLLATE nocase UNIQUE); INSERT INTO u VALUES ('a'), ('B')", "nocase", "mine"),
-        ("CREATE TABLE u (a, b AS (abs(a))); CREATE INDEX j ON u (abs(a)); INSERT INTO u VALUES (1)", "abs", "mine"),
-    ])
+    @Test(
+        arguments: sampled([
+            ("CREATE TABLE u (a CHECK (a > 0)); INSERT INTO u VALUES (1)", "a > 0", "a < 0"),
+            ("CREATE TABLE u (a INT); INSERT INTO u VALUES (NULL)", "a INT", "a INT NOT NULL"),
+            ("CREATE VIRTUAL TABLE u USING fts5 (a); INSERT INTO u VALUES (1)", "fts5", "mine"),
+            ("CREATE TABLE u (a COLLATE nocase)", "nocase", "mine"),
+            ("CREATE TABLE u (a COLLATE nocase UNIQUE); INSERT INTO u VALUES ('a'), ('B')", "nocase", "mine"),
+            (
+                "CREATE TABLE u (a, b AS (abs(a))); CREATE INDEX j ON u (abs(a)); INSERT INTO u VALUES (1)", "abs",
+                "mine"
+            ),
+        ]))
     func faultsOfTheApplicationAreNoDamage(schema: String, known: String, own: String) async throws {
         try await withTemporaryDirectoryAsync { path in
             let file = path + "/shop.db"

@@ -23,7 +23,7 @@
         private static let bound = 8 << 20
 
         /// The client pauses after every 200 parts, while the test measures the node's memory.
-        @Test func slowReaderNeedsLittleMemoryWithDqliteEncoding() async throws {
+        @Test(.fullSizeOnly) func slowReaderNeedsLittleMemoryWithDqliteEncoding() async throws {
             try await Tool.withNode { node in
                 try await self.opened(node) { connection in
                     let before = try await self.sizeInUse(node)

@@ -42,7 +42,7 @@ struct Format1TrialTests {
         return (entries, log.hardState, log.status)
     }
 
-    @Test(arguments: [("snapshot", 1), ("snapshot", 3), ("cluster-killed", 1), ("cluster-killed", 5)])
+    @Test(arguments: sampled([("snapshot", 1), ("snapshot", 3), ("cluster-killed", 1), ("cluster-killed", 5)]))
     func crashAtAnyStepKeepsTheLog(name: String, id: Int) async throws {
         try await RecordedCluster.with("0c15650", name) { cluster in
             let path = cluster.directory(UInt64(id))

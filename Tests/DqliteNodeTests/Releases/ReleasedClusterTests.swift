@@ -48,7 +48,7 @@ struct ReleasedClusterTests {
         }
     }
 
-    @Test(arguments: RecordedCluster.releases, ["cluster-killed", "snapshot"])
+    @Test(arguments: sampled(RecordedCluster.releases), ["cluster-killed", "snapshot"])
     func inspectionChangesNothing(release: String, name: String) async throws {
         try await RecordedCluster.with(release, name) { cluster in
             let before = try RecordedCluster.files(in: cluster.path)

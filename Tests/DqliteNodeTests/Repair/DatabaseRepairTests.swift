@@ -356,7 +356,7 @@ import Testing
         }
     }
 
-    @Test func memberThatWasDownStillHealsAfterTheLogHasMovedOn() async throws {
+    @Test(.fullSizeOnly) func memberThatWasDownStillHealsAfterTheLogHasMovedOn() async throws {
         try await RepairCluster.with { cluster in
             for id: UInt64 in 1...2 {
                 try await cluster.stop(id)

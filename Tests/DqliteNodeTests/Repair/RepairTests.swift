@@ -40,7 +40,7 @@ import Testing
     }
 
     /// A crash can come after any of the renames.
-    @Test(arguments: 0...3, [false, true])
+    @Test(arguments: sized(2...2, full: 0...3), [false, true])
     func interruptedMoveIsFinished(movedNames: Int, isDifference: Bool) async throws {
         try await withTemporaryDirectoryAsync { path in
             try await withNode(in: path) { node in _ = try await node.opened { try await $0.exec(RepairCluster.fill) } }
