@@ -1,9 +1,35 @@
 // Requests about the cluster.
 #include "internal.h"
 
+// The age in milliseconds at which the client asks for the members again.
+enum { MAXIMUM_LIST_AGE = 5000 };
+
 struct dqlite_client_members {
     Dqlite__Response *response;
 };
+
+void dqlc_refresh_members(dqlite_client *client) {
+    if (!client->link || dqlc_now() - client->link->members_time < MAXIMUM_LIST_AGE) return;
+    client->link->members_time = dqlc_now();
+    Dqlite__ClusterRequest cluster = DQLITE__CLUSTER_REQUEST__INIT;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_CLUSTER;
+    request.cluster = &cluster;
+    dqlc_notify(client, &request);
+}
+
+void dqlc_note_members(dqlite_client *client, const Dqlite__Response *response) {
+    if (response->body_case != DQLITE__RESPONSE__BODY_SERVERS || response->servers->n_servers == 0) return;
+    // An earlier response may have been slow only because the node was busy.
+    int64_t round_trip = dqlc_now() - client->link->members_time;
+    if (round_trip < client->link->round_trip) client->link->round_trip = round_trip;
+    struct dqlc_addresses *members = &client->members;
+    members->count = 0;
+    for (size_t index = 0; index < response->servers->n_servers && members->count < DQLC_MAXIMUM_ADDRESSES; index++) {
+        const char *address = response->servers->servers[index]->address;
+        if (strlen(address) < DQLC_ADDRESS_SIZE) strcpy(members->items[members->count++], address);
+    }
+}
 
 // Sends a request that changes nothing. The caller frees the response.
 static int

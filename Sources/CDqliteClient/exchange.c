@@ -36,12 +36,25 @@ int dqlc_reject(dqlite_client *client, const char *problem) {
 
 static void fail_canceled(dqlite_client *client) {
     int code = client->call.cancellation;
-    dqlc_fail(&client->error, code, code == DQLITE_CLIENT_TIMEOUT ? "the node did not finish in time" : "interrupted");
+    dqlc_fail(
+        &client->error, code,
+        code == DQLITE_CLIENT_TIMEOUT ? "the node did not finish in time" DQLC_CALL_LIMIT : "interrupted");
+}
+
+// Returns the time limit by which the node recognizes an overload, or 0. It would cover all rows of a query, whose
+// steps each have their own deadline. A COMMIT waits for no lock, and has a known outcome more often without a limit.
+static uint64_t timeout_of(const dqlite_client *client, const Dqlite__Request *request) {
+    bool is_one_call = request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL ||
+                       request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+    if (!is_one_call || client->call.ends_transaction) return 0;
+    int64_t rest = client->call.deadline - dqlc_now();
+    return rest > 0 ? (uint64_t)rest : 1;
 }
 
 int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
     struct dqlc_link *link = client->link;
     request->window = DQLC_WINDOW;
+    request->timeout_ms = timeout_of(client, request);
     if (request->sends_heartbeats && link->heartbeat_interval > 0) {
         link->needs_heartbeats = true;
         link->next_heartbeat = dqlc_now() + link->heartbeat_interval;
@@ -130,6 +143,10 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
     note_end(client, failure->optional_end_case ? failure->end : NULL);
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
+    // The node's clock can reach the deadline slightly before the client's.
+    if (failure->code == DQLC_INTERRUPT && !client->call.cancellation && dqlc_now() + 2 >= client->call.deadline) {
+        client->call.cancellation = DQLITE_CLIENT_TIMEOUT;
+    }
     if (client->call.cancellation && failure->code == DQLC_INTERRUPT) {
         int outcome = client->error.outcome;
         fail_canceled(client);
@@ -137,7 +154,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
         if (is_busy) {
             dqlc_fail(
                 &client->error, DQLITE_CLIENT_ERROR,
-                "database is locked: other sessions were writing until the call timed out");
+                "database is locked: other sessions were writing until the call timed out" DQLC_CALL_LIMIT);
         }
         client->error.sqlite_code = is_busy ? DQLC_BUSY : DQLC_INTERRUPT;
         client->error.outcome = outcome;
@@ -148,6 +165,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
 // Returns DQLITE_CLIENT_OK if the response is for the caller, and DQLC_AGAIN if the call continues without it.
 static int handle(dqlite_client *client, const Dqlite__Response *response) {
     struct dqlc_call *call = &client->call;
+    dqlc_note_members(client, response);
     if (response->request_id != call->request_id) return DQLC_AGAIN;
     if (response->commit_index > client->token) client->token = response->commit_index;
     if (response->body_case == DQLITE__RESPONSE__BODY_BLOCKED) {
@@ -156,7 +174,7 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
         if (!call->cancellation) grant(client, size > DQLC_WINDOW ? (int64_t)size : DQLC_WINDOW);
         return DQLC_AGAIN;
     }
-    // Later versions may send other responses before the last one.
+    // The node reports in this way that a long request is still arriving.
     if (response->more && response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLC_AGAIN;
     if (response->body_case == DQLITE__RESPONSE__BODY_FAILURE) return handle_failure(client, response->failure);
     if (response->body_case != call->expected) return dqlc_reject(client, "a response does not match its request");
@@ -183,7 +201,7 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
 
 static int receive(dqlite_client *client, Dqlite__Response **result) {
     struct dqlc_call *call = &client->call;
-    int64_t liveness = client->options[DQLITE_CLIENT_LIVENESS_TIMEOUT_MS], check = dqlc_now() + liveness;
+    int64_t liveness = dqlc_patience(client, DQLITE_CLIENT_LIVENESS_TIMEOUT_MS), check = dqlc_now() + liveness;
     bool has_pinged = false, is_stopping = false;
     for (;;) {
         int64_t now = dqlc_now();
@@ -191,7 +209,7 @@ static int receive(dqlite_client *client, Dqlite__Response **result) {
         if (!is_stopping && (is_late || atomic_load(&client->is_interrupted))) {
             // The node's response to the cancellation says whether a write was committed.
             dqlc_cancel(client, is_late ? DQLITE_CLIENT_TIMEOUT : DQLITE_CLIENT_INTERRUPTED);
-            call->deadline = now + client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+            call->deadline = now + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
             is_stopping = true;
         } else if (is_late) {
             fail_canceled(client);
@@ -222,7 +240,9 @@ static int receive(dqlite_client *client, Dqlite__Response **result) {
         } else if (status != DQLC_AGAIN) {
             return abandon(client);
         } else if (now >= check && has_pinged) {
-            dqlc_fail(&client->error, DQLITE_CLIENT_CONNECTION_LOST, "the leader did not respond to a liveness check");
+            dqlc_fail(
+                &client->error, DQLITE_CLIENT_CONNECTION_LOST,
+                "the leader did not respond to a liveness check within DQLITE_CLIENT_LIVENESS_TIMEOUT_MS");
             return abandon(client);
         } else if (now >= check) {
             ping(client);

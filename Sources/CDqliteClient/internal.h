@@ -39,12 +39,17 @@ enum { DQLC_BUSY = 5, DQLC_INTERRUPT = 9 };
 
 // MARK: error.c
 
+// A part of each message that a call gets at its deadline.
+#define DQLC_CALL_LIMIT "; the limit is DQLITE_CLIENT_CALL_TIMEOUT_MS"
+
 struct dqlc_error {
     int code;
     int sqlite_code;
     int outcome;
     // Whether the client and the node do not fit together, for example because of their certificates.
     bool is_mismatch;
+    // Whether the node has refused a write because more arrive than it can run.
+    bool is_overload;
     // The position of the statement of a batch that has failed, from 1 on, or 0.
     uint64_t failed_statement;
     char message[1024];
@@ -150,6 +155,8 @@ struct dqlc_link {
     short read_events, write_events;
     // Changes when bytes arrive, or when the socket accepts a part of a long request.
     uint64_t progress;
+    // The shortest time in milliseconds in which the node has listed the members, and when the client has last asked.
+    int64_t round_trip, members_time;
     uint64_t last_request_id;
     // The session for exactly-once writes, or 0, and the cluster that it belongs to.
     uint64_t write_session, cluster;
@@ -311,6 +318,8 @@ int64_t dqlc_heartbeat(struct dqlc_link *link);
 
 // Returns the time of a monotonic clock in milliseconds.
 int64_t dqlc_now(void);
+// Returns an option that limits the wait for a response, or a few round trips of the connection if that is longer.
+int64_t dqlc_patience(const dqlite_client *client, int option);
 // Waits for the sockets, an interrupt, or a time. `sockets` needs space for one more element.
 void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until);
 // Like dqlc_wait() for the client's connection, but polls first if that is likely to pay. See
@@ -327,6 +336,13 @@ int64_t dqlc_backoff(dqlite_client *client, int64_t *backoff);
 
 // Connects to the leader, or to a member for local reads, and opens the database, before the deadline of the call.
 int dqlc_search(dqlite_client *client);
+
+// MARK: cluster.c
+
+// Asks for the members if the client's list is old. Does not wait for the response.
+void dqlc_refresh_members(dqlite_client *client);
+// Remembers the members if a response on the client's connection lists them.
+void dqlc_note_members(dqlite_client *client, const Dqlite__Response *response);
 
 // MARK: exchange.c
 

@@ -78,6 +78,7 @@ static void begin_watch(dqlite_client *client) {
 }
 
 static void probe(dqlite_client *client) {
+    dqlc_refresh_members(client);
     Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
     query.sql = "SELECT 1";
     Dqlite__Request request = DQLITE__REQUEST__INIT;
@@ -87,12 +88,13 @@ static void probe(dqlite_client *client) {
     request.query_sql = &query;
     dqlc_notify(client, &request);
     client->watch.probe_id = request.request_id;
-    client->watch.due = dqlc_now() + PATIENCE_OF_MEMBER + client->options[DQLITE_CLIENT_LIVENESS_TIMEOUT_MS];
+    client->watch.due = dqlc_now() + PATIENCE_OF_MEMBER + dqlc_patience(client, DQLITE_CLIENT_LIVENESS_TIMEOUT_MS);
 }
 
 // Returns DQLC_AGAIN unless the response ends the wait.
 static int handle(dqlite_client *client, const Dqlite__Response *response) {
     struct dqlc_watch *watch = &client->watch;
+    dqlc_note_members(client, response);
     bool is_probe = response->request_id == watch->probe_id;
     if (!is_probe && response->request_id != watch->request_id) return DQLC_AGAIN;
     if (response->body_case == DQLITE__RESPONSE__BODY_FAILURE) {

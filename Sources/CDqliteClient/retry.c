@@ -1,4 +1,6 @@
-// Runs a request on the leader, and repeats it while that is safe. The rules are those of DqliteClient in Swift.
+// Runs a request on the leader, and repeats it while that is safe.
+//
+// Tests/ClientScenarios checks that this client and DqliteClient in Swift follow the same rules.
 #include "internal.h"
 
 // See "Failures" in docs/protocol.md.
@@ -16,7 +18,7 @@ struct origin {
 static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
-    if (client->transaction || client->call.cancellation || error->is_mismatch) return false;
+    if (client->transaction || client->call.cancellation || error->is_mismatch || error->is_overload) return false;
     if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != DQLC_BUSY) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
@@ -87,6 +89,7 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     request->exactly_once_session = request->exactly_once_sequence = 0;
     // If the leader failed while the client was idle, a write that is not sent has a known outcome.
     if (may_commit) dqlc_check_connection(client);
+    dqlc_refresh_members(client);
     int status = ensure_connection(client);
     if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
@@ -199,7 +202,7 @@ static void check_transaction(dqlite_client *client) {
     request.exec_sql = &exec;
     // An interrupt was meant for the statement that has failed.
     atomic_store(&client->is_interrupted, false);
-    int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+    int64_t deadline = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
     if (client->call.deadline > deadline || client->call.cancellation) deadline = client->call.deadline;
     client->call =
         (struct dqlc_call){.is_idempotent = true, .expected = DQLITE__RESPONSE__BODY_RESULT, .deadline = deadline};

@@ -8,6 +8,8 @@
 
 // The seeds, the members, and the leaders that nodes name.
 enum { MAXIMUM_PROBES = 3 * DQLC_MAXIMUM_ADDRESSES };
+// The time limit of a probe grows up to this number of milliseconds.
+enum { LONGEST_TIMEOUT = 5000 };
 // The requests of one round, in the order of their IDs.
 enum { ASK_LEADER, ASK_MEMBERS, ASK_OPEN, ASK_COUNT };
 
@@ -16,6 +18,8 @@ struct probe {
     enum { PAUSED, DIALING, ASKING } state;
     // The end of the pause, or the time limit for the state.
     int64_t until;
+    // How long the node may be silent. This doubles each time that it runs out, because the node may only be far away.
+    int64_t timeout;
     int64_t backoff;
     // Whether the last attempt has shown that the client and the node do not fit together.
     bool is_mismatch;
@@ -63,6 +67,7 @@ static void follow(struct search *search, const char *address) {
     if (!probe) return;
     strcpy(probe->address, address);
     probe->dial.socket = -1;
+    probe->timeout = search->client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
     search->probes[search->count++] = probe;
 }
 
@@ -86,7 +91,8 @@ static int ask(struct search *search, struct probe *probe, struct dqlc_error *er
         if (status != DQLITE_CLIENT_OK) return status;
     }
     probe->state = ASKING;
-    probe->until = dqlc_now() + search->client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+    probe->link->members_time = dqlc_now();
+    probe->until = probe->link->members_time + probe->timeout;
     return DQLITE_CLIENT_OK;
 }
 
@@ -108,7 +114,7 @@ static int collect(struct probe *probe, struct dqlc_error *error) {
 
 // Connects and asks as far as possible without waiting. Returns DQLITE_CLIENT_OK at the end of a round.
 static int proceed(struct search *search, struct probe *probe, bool is_ready, struct dqlc_error *error) {
-    int64_t now = dqlc_now(), limit = now + search->client->options[DQLITE_CLIENT_PROBE_TIMEOUT_MS];
+    int64_t now = dqlc_now(), limit = now + probe->timeout;
     if (probe->state == PAUSED && now < probe->until) return DQLC_AGAIN;
     int status = DQLC_AGAIN;
     if (!probe->link && (probe->state == PAUSED || is_ready)) {
@@ -124,22 +130,21 @@ static int proceed(struct search *search, struct probe *probe, bool is_ready, st
         }
     }
     if (probe->link) {
-        if (is_ready) probe->link->read_events = 0;
+        if (is_ready) {
+            probe->link->read_events = 0;
+            // A handshake of TLS takes several round trips.
+            probe->until = limit;
+        }
         status = probe->state == ASKING ? DQLITE_CLIENT_OK : ask(search, probe, error);
         if (status == DQLITE_CLIENT_OK) status = collect(probe, error);
     }
     if (status != DQLC_AGAIN || now < probe->until) return status;
-    return dqlc_fail(error, DQLITE_CLIENT_CONNECTION_LOST, "the node did not respond in time");
-}
-
-static void remember_members(dqlite_client *client, const Dqlite__Response *response) {
-    if (response->body_case != DQLITE__RESPONSE__BODY_SERVERS) return;
-    struct dqlc_addresses *members = &client->members;
-    members->count = 0;
-    for (size_t index = 0; index < response->servers->n_servers && members->count < DQLC_MAXIMUM_ADDRESSES; index++) {
-        const char *address = response->servers->servers[index]->address;
-        if (strlen(address) < DQLC_ADDRESS_SIZE) strcpy(members->items[members->count++], address);
-    }
+    int64_t timeout = probe->timeout;
+    if (timeout < LONGEST_TIMEOUT) probe->timeout = 2 * timeout < LONGEST_TIMEOUT ? 2 * timeout : LONGEST_TIMEOUT;
+    return dqlc_fail(
+        error, DQLITE_CLIENT_CONNECTION_LOST,
+        "the node did not respond within %lld ms; that limit grows from DQLITE_CLIENT_PROBE_TIMEOUT_MS",
+        (long long)timeout);
 }
 
 static bool has_feature(const Dqlite__DatabaseResponse *opened, Dqlite__Feature feature) {
@@ -150,6 +155,7 @@ static bool has_feature(const Dqlite__DatabaseResponse *opened, Dqlite__Feature 
 }
 
 static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse *opened) {
+    link->round_trip = dqlc_now() - link->members_time;
     link->write_session = opened->exactly_once_session;
     link->cluster = opened->cluster_number;
     link->serves_local_reads = opened->serves_local_reads || has_feature(opened, DQLITE__FEATURE__FEATURE_LOCAL_READS);
@@ -176,10 +182,10 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
     if (status == DQLITE_CLIENT_OK) {
         const Dqlite__Response *opened = probe->responses[ASK_OPEN];
         if (opened->body_case == DQLITE__RESPONSE__BODY_DATABASE) {
-            remember_members(client, probe->responses[ASK_MEMBERS]);
             remember_node(probe->link, opened->database);
             client->link = probe->link;
             probe->link = NULL;
+            dqlc_note_members(client, probe->responses[ASK_MEMBERS]);
             return DQLITE_CLIENT_OK;
         }
         status = opened->body_case == DQLITE__RESPONSE__BODY_FAILURE
@@ -234,7 +240,8 @@ static int run(struct search *search) {
         int64_t until = client->call.deadline;
         if (dqlc_now() >= until) {
             return dqlc_fail(
-                &client->error, DQLITE_CLIENT_NO_LEADER, "no leader was found in time (%s)", search->reason.message);
+                &client->error, DQLITE_CLIENT_NO_LEADER, "no leader was found in time (%s)" DQLC_CALL_LIMIT,
+                search->reason.message);
         }
         for (size_t index = 0; index < search->count; index++) {
             struct probe *probe = search->probes[index];

@@ -17,6 +17,11 @@ int64_t dqlc_now(void) {
     return microseconds() / 1000;
 }
 
+int64_t dqlc_patience(const dqlite_client *client, int option) {
+    int64_t shortest = client->link ? 4 * client->link->round_trip : 0;
+    return client->options[option] > shortest ? client->options[option] : shortest;
+}
+
 void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until) {
     int64_t duration = until - dqlc_now();
     sockets[count] = (struct pollfd){.fd = client->wake[0], .events = POLLIN};

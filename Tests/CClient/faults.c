@@ -255,6 +255,23 @@ static void only_safe_requests_are_repeated(void) {
     }
 }
 
+static void overload_is_not_repeated(void) {
+    struct mock mock = {.kind = EXEC, .times = 1, .failure = failure(5, 1)};
+    mock.failure.is_overload = true;
+    dqlite_client *client = start(&mock);
+    FAILS(dqlite_client_exec(client, WRITE), ERROR, NOT_COMMITTED, "");
+    CHECK(dqlite_client_error_is_overload(client) && !dqlite_client_error_is_temporary(client));
+    CHECK(mock.timeout > 60000 && mock.timeout <= 120000);
+    stop(&mock, client);
+
+    // A limit in the request would end a result that the program reads slowly.
+    struct mock reader = {.kind = QUERY, BYTES("\x05\x08\x7e\xda\x01\x00")};
+    client = start(&reader);
+    int rows;
+    CHECK(step_to_end(client, WRITE, &rows) == DQLITE_CLIENT_DONE && reader.timeout == 0);
+    stop(&reader, client);
+}
+
 static void client_follows_the_leader_address(void) {
     struct mock leader = {.kind = EXEC, .sql = WRITE, .times = 1, BYTES("\x05\x08\x7e\xd2\x01\x00")};
     mock_start(&leader);
@@ -401,6 +418,7 @@ void test_mocks(void) {
     RUN(search_ends_in_time);
     RUN(silent_node_does_not_delay_the_search);
     RUN(only_safe_requests_are_repeated);
+    RUN(overload_is_not_repeated);
     RUN(client_follows_the_leader_address);
     RUN(write_after_idle_failure_is_sent_once);
     RUN(lost_transaction_rejects_its_statements);

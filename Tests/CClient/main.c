@@ -93,8 +93,12 @@ int main(int argc, char **argv) {
         test_live(argv[2], true);
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
+    } else if (argc == 4 && strcmp(argv[1], "scenario") == 0) {
+        serve_scenario(argv[2], argv[3]);
     } else {
-        fputs("usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ...\n", stderr);
+        fputs(
+            "usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ... | scenario ...\n",
+            stderr);
         return 2;
     }
     // A thread that has looked up a name may still be closing its socket.

@@ -56,6 +56,7 @@ static bool handle(struct mock *mock, int socket, const Dqlite__Request *request
         respond_normally(mock, socket, request);
         return true;
     }
+    mock->timeout = (int)request->timeout_ms;
     if (mock->failure.code) {
         Dqlite__Response response = DQLITE__RESPONSE__INIT;
         response.request_id = request->request_id;

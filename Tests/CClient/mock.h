@@ -28,6 +28,8 @@ struct mock {
     char address[128];
     // The number of requests of the kind, of LeaderRequests, and of connections that the mock has closed.
     atomic_int requests, pings, closed;
+    // The `timeout_ms` of the last mishandled request.
+    atomic_int timeout;
     int listener;
     atomic_bool is_stopping;
     pthread_t thread;

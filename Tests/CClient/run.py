@@ -94,6 +94,10 @@ def test_with_sanitizers(dqlite):
         expect(tests.wait(), 0)
 
 
+def test_scenarios(dqlite):
+    run(sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite, "c=./tests scenario")
+
+
 def announced_name(command):
     """Returns the name in a client's handshake, as a proxy sees it. PORT in the command stands for the proxy's port."""
     names = []
@@ -257,6 +261,7 @@ def main():
         else:
             test_initializers()
             test_with_sanitizers(dqlite)
+            test_scenarios(dqlite)
             test_tls(dqlite)
             test_examples(dqlite, test_installation())
 

@@ -46,5 +46,7 @@ void test_live(const char *addresses, bool has_faults);
 void test_failover(const char *addresses);
 // The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
 void try_tls(char **arguments);
+// Runs the calls of Tests/ClientScenarios.
+void serve_scenario(const char *addresses, const char *database);
 
 #endif

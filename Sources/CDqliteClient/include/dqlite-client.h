@@ -16,12 +16,13 @@
 // or an unfinished result continues only in the parent. No other thread may be using the client during the fork().
 //
 // Deadlines. Every call ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a request is still running
-// then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome.
+// then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome. On a
+// distant link, that wait and DQLITE_CLIENT_LIVENESS_TIMEOUT_MS last at least four round trips.
 //
 // Retries. If the leader fails, changes, or is busy, the client repeats a statement if it only reads, or if it was
 // certainly not committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that
-// response. It never repeats a write whose outcome stays unknown, a statement in a transaction, or a query that has
-// returned a row.
+// response. It never repeats a write whose outcome stays unknown, a statement in a transaction, a query that has
+// returned a row, or a write that the node has refused in an overload.
 //
 // Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
 #ifndef DQLITE_CLIENT_H
@@ -111,16 +112,19 @@ DQLITE_CLIENT_API const char *dqlite_client_error_message(const dqlite_client *c
 // Returns the outcome of the write.
 DQLITE_CLIENT_API int dqlite_client_error_outcome(const dqlite_client *client);
 // Returns 1 if nothing was committed and the statement or transaction may succeed if you run it again, for example
-// because the leader failed or another client was writing. Returns 0 otherwise.
+// because the leader failed or another client was writing. Returns 0 otherwise, and in an overload.
 DQLITE_CLIENT_API int dqlite_client_error_is_temporary(const dqlite_client *client);
+// Returns 1 if the node has refused a write with SQLITE_BUSY because more writes arrive than it can run. Nothing was
+// committed. Pass the refusal on, for example as HTTP 503, because repeating the write soon adds to the overload.
+DQLITE_CLIENT_API int dqlite_client_error_is_overload(const dqlite_client *client);
 
 // MARK: Clients
 
 // Creates a client. It connects when a call needs the leader, so you can set options first.
 //
 // `addresses` lists 1 to 64 nodes, separated by commas or whitespace. Each is HOST:PORT, [IPV6]:PORT, or the path of a
-// Unix domain socket, which must contain a slash. The client learns the other members from the leader. The first
-// committed write creates the database.
+// Unix domain socket, which must contain a slash. The client learns the other members from the leader, and a call
+// asks again if that list is older than 5 s. The first committed write creates the database.
 //
 // Even if this function fails, it stores a client in `*client`, which holds the error. Pass it to dqlite_client_close()
 // in any case. It is NULL only if there was no memory for it.
@@ -138,7 +142,8 @@ enum {
     // The time limit for a call (5000). Each dqlite_client_step() is a call of its own.
     DQLITE_CLIENT_CALL_TIMEOUT_MS = 0,
     // The time limit for connecting to a node, and for asking it for the leader (500). The client asks all nodes
-    // concurrently, so a silent node does not delay the search.
+    // concurrently, so a silent node does not delay the search. Each time that a node exceeds the limit, it gets twice
+    // as long, up to 5 s.
     DQLITE_CLIENT_PROBE_TIMEOUT_MS = 1,
     // The interval at which the client asks the nodes while there is no leader (50).
     DQLITE_CLIENT_POLL_INTERVAL_MS = 2,

@@ -1,0 +1,93 @@
+// Runs the calls of the scenarios. Tests/ClientScenarios/clients.py describes the input and the output.
+#include "support.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+enum { MAXIMUM_CALLS = 512 };
+
+// Each call takes the first idle caller, so calls that follow each other use the same client.
+static struct caller {
+    dqlite_client *client;
+    pthread_t thread;
+    atomic_bool is_busy;
+    char *line;
+} callers[MAXIMUM_CALLS];
+
+static int query(dqlite_client *client, const char *sql, char **value) {
+    dqlite_client_stmt *stmt;
+    int status = dqlite_client_prepare(client, sql, &stmt);
+    if (!status && (status = dqlite_client_step(stmt)) == DQLITE_CLIENT_ROW) {
+        *value = strdup(dqlite_client_column_text(stmt, 0));
+        status = dqlite_client_reset(stmt);
+    }
+    dqlite_client_finalize(stmt);
+    return status;
+}
+
+static int run(dqlite_client *client, const char *verb, const char *sql, char **value) {
+    if (strcmp(verb, "execute") == 0) return dqlite_client_exec(client, sql);
+    if (strcmp(verb, "query") == 0) return query(client, sql, value);
+    int status = dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE);
+    if (!status) status = query(client, sql, value);
+    if (!status) status = dqlite_client_commit(client);
+    dqlite_client_rollback(client);
+    return status;
+}
+
+static const char *result_of(const dqlite_client *client, int status) {
+    if (dqlite_client_error_is_overload(client)) return "overload";
+    if (dqlite_client_error_sqlite_code(client) == 5) return "busy";
+    if (status == DQLITE_CLIENT_TIMEOUT) return "timeout";
+    if (status == DQLITE_CLIENT_INTERRUPTED) return "canceled";
+    return status == DQLITE_CLIENT_NO_LEADER ? "no-leader" : "error";
+}
+
+static void *answer(void *argument) {
+    static const char *const outcomes[] = {"", "not-committed", "committed", "unknown"};
+    struct caller *caller = argument;
+    dqlite_client *client = caller->client;
+    char *sql = strchr(caller->line, ' '), *value = NULL;
+    *sql = 0;
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, strtol(sql + 1, &sql, 10)));
+    int status = run(client, caller->line, sql, &value);
+    caller->is_busy = false;
+    if (status) {
+        const char *outcome = outcomes[dqlite_client_error_outcome(client)];
+        printf("%s %s %s\n", result_of(client, status), outcome, dqlite_client_error_message(client));
+    } else if (value) {
+        printf("ok - %s\n", value);
+    } else {
+        printf("ok - %lld\n", (long long)dqlite_client_changes(client));
+    }
+    fflush(stdout);
+    free(value);
+    free(caller->line);
+    return NULL;
+}
+
+void serve_scenario(const char *addresses, const char *database) {
+    char *line = NULL;
+    for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) {
+        struct caller *caller = callers;
+        if (strcmp(line, "cancel\n") == 0) {
+            for (; caller->client; caller++) dqlite_client_interrupt(caller->client);
+            continue;
+        }
+        while (caller->is_busy) CHECK(++caller < callers + MAXIMUM_CALLS - 1);
+        if (caller->client) {
+            pthread_join(caller->thread, NULL);
+        } else {
+            CHECK(dqlite_client_open(addresses, database, &caller->client) == DQLITE_CLIENT_OK);
+            CHECK(dqlite_client_set_option(caller->client, DQLITE_CLIENT_HEARTBEATS, 1) == DQLITE_CLIENT_OK);
+        }
+        caller->is_busy = true;
+        caller->line = strdup(line);
+        CHECK(pthread_create(&caller->thread, NULL, answer, caller) == 0);
+    }
+    free(line);
+    for (struct caller *caller = callers; caller->client; caller++) {
+        pthread_join(caller->thread, NULL);
+        dqlite_client_close(caller->client);
+    }
+}
