@@ -22,7 +22,7 @@ int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     error->code = code;
     error->sqlite_code = 0;
     error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
-    error->is_mismatch = error->is_overload = false;
+    error->is_mismatch = error->is_overload = error->is_lasting = false;
     error->failed_statement = 0;
     return code;
 }
@@ -56,10 +56,9 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
     // A node uses the code 0 for SQL without a statement, but programs expect that 0 means success.
     error->sqlite_code = failure->code == 0 || failure->code > INT_MAX ? 1 : (int)failure->code;
     error->failed_statement = failure->failed_statement;
+    error->is_overload = failure->is_overload;
     switch (failure->outcome) {
     case DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_NOT_COMMITTED:
-        // Nodes up to 0.5.0 also refuse the rest of a script, with another outcome.
-        error->is_overload = failure->is_overload;
         break;
     case DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_COMMITTED:
         error->outcome = DQLITE_CLIENT_COMMITTED;
@@ -92,13 +91,14 @@ int dqlite_client_error_outcome(const dqlite_client *client) {
 }
 
 int dqlite_client_error_is_overload(const dqlite_client *client) {
+    // Nodes up to 0.5.0 also refuse the rest of a script, whose first statements are committed.
     return client && client->error.is_overload && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
 
 int dqlite_client_error_is_temporary(const dqlite_client *client) {
     if (!client || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED || client->error.is_mismatch) return 0;
     const struct dqlc_error *error = &client->error;
-    if (error->is_overload) return 0;
+    if (error->is_overload || error->is_lasting) return 0;
     return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
            error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
 }

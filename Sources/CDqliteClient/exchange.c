@@ -8,7 +8,11 @@ static int finish(dqlite_client *client) {
     // The changes that stay in a session end with its transaction, or with its script.
     bool has_session = client->transaction || call->is_script;
     bool may_commit = call->has_end ? call->has_committed : call->may_commit || !client->transaction;
-    if (client->is_in_doubt) {
+    // If the transaction continues, the program can still commit what the request has left in it.
+    bool continues = client->transaction && call->has_end && call->is_in_transaction && !call->ends_transaction &&
+                     !dqlc_is_about_leader(error);
+    bool leaves_changes = continues && !call->is_idempotent && error->outcome != DQLITE_CLIENT_NOT_COMMITTED;
+    if (client->is_in_doubt || (leaves_changes && !may_commit)) {
         error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     } else if (call->is_idempotent || (has_session && !may_commit)) {
         error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
@@ -134,15 +138,20 @@ static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     client->call.has_end = true;
     client->call.is_in_transaction = end->in_transaction;
     client->call.has_committed = end->has_committed;
-    if (!end->changes_rows) return;
-    client->changes = (int64_t)end->rows_affected;
-    client->last_insert_rowid = end->last_insert_rowid;
+    if (end->changes_rows) dqlc_note_changes(client, (int64_t)end->rows_affected, end->last_insert_rowid);
 }
 
 static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *failure) {
     note_end(client, failure->optional_end_case ? failure->end : NULL);
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
+    if (client->error.code == DQLITE_CLIENT_TRANSACTION_ENDED && client->call.has_end && client->call.has_committed &&
+        client->transaction) {
+        strcpy(
+            client->error.message,
+            "the statements after COMMIT were not run, because it has ended the transaction; run them in another call");
+        client->error.is_lasting = true;
+    }
     // The node's clock can reach the deadline slightly before the client's.
     if (failure->code == DQLC_INTERRUPT && !client->call.cancellation && dqlc_now() + 2 >= client->call.deadline) {
         client->call.cancellation = DQLITE_CLIENT_TIMEOUT;

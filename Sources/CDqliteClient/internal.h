@@ -50,6 +50,8 @@ struct dqlc_error {
     bool is_mismatch;
     // Whether the node has refused a write because more arrive than it can run.
     bool is_overload;
+    // Whether the program's own SQL is the cause, although the code is that of a temporary error.
+    bool is_lasting;
     // The position of the statement of a batch that has failed, from 1 on, or 0.
     uint64_t failed_statement;
     char message[1024];
@@ -201,6 +203,8 @@ struct dqlc_sql_traits {
     bool ends_transaction;
     // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING. Older nodes need this.
     bool changes_rows, may_return_rows;
+    // Whether the text has the word INSERT or REPLACE.
+    bool may_insert;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
     bool is_script;
     bool has_parameters;
@@ -220,6 +224,8 @@ struct dqlc_call {
     bool is_idempotent;
     // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
     bool may_commit, ends_transaction;
+    // Whether a rowid of 0 in the response can be that of a new row.
+    bool may_insert;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
     bool is_committed;
     // Whether the request has a session of its own, which ends with it.
@@ -264,6 +270,8 @@ struct dqlite_client {
     uint64_t transaction;
     // Whether that transaction is a read-only snapshot, and whether the node has ended it.
     bool is_snapshot, is_rolled_back;
+    // Whether it has the mode DQLITE_CLIENT_EARLY_RESPONSES.
+    bool accepts_early_responses;
     // The maximum lag of local reads in milliseconds, or -1 if the client uses the leader.
     int64_t local_lag;
     // The highest commit index that local reads must include.
@@ -414,6 +422,8 @@ struct dqlite_client_stmt {
     dqlite_client_stmt *next_reader;
 };
 
+// Records the counts of the call's statement.
+void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid);
 // Fails unless all parameters are set.
 int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error);
 // Ends the call unless a part of a result consists of whole rows with known types.

@@ -115,7 +115,7 @@ static int ask_for_receipt(
     resolve_rows.write = &resolve;
     Dqlite__Request request = *write;
     request.session_id = 0;
-    request.in_transaction = request.sends_heartbeats = false;
+    request.in_transaction = request.sends_heartbeats = request.accepts_early_response = false;
     if (!client->link->knows_resolve) {
         // Such a node knows no batches, but returns their receipts for any query.
         Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
@@ -217,10 +217,12 @@ int dqlc_run(
     client->call.is_idempotent = traits.only_reads;
     client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
+    client->call.may_insert = traits.may_insert;
     client->call.expected = expected;
     client->call.is_script = traits.is_script && !client->transaction && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
     request->wants_end = client->transaction ? !client->is_snapshot : !traits.only_reads;
+    request->accepts_early_response = client->accepts_early_responses && !traits.ends_transaction;
     if (client->transaction) {
         request->session_id = client->transaction;
         request->in_transaction = !client->is_snapshot;

@@ -82,10 +82,7 @@ static int start(dqlite_client_stmt *stmt) {
     int status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
     if (status != DQLITE_CLIENT_OK) return status;
     // Only the last part has the counts, or none if the node is older. Those of an earlier statement would mislead.
-    if (stmt->traits.changes_rows && !client->call.has_end) {
-        client->changes = -1;
-        client->last_insert_rowid = 0;
-    }
+    if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.
     Dqlite__RowsResponse *rows = stmt->part->rows;
     stmt->column_count = rows->n_columns;

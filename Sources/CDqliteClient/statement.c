@@ -7,6 +7,12 @@
 // SQLite allows 32,766 parameters by default, and 250,000 on Debian.
 enum { MAXIMUM_PARAMETERS = 1 << 18 };
 
+void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid) {
+    client->changes = changes;
+    // The node knows nothing of earlier calls, and reports 0 if this one has inserted no row.
+    if (last_insert_rowid != 0 || client->call.may_insert) client->last_insert_rowid = last_insert_rowid;
+}
+
 static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct dqlc_sql_traits traits) {
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
@@ -14,8 +20,7 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     Dqlite__Response *response;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
     if (status != DQLITE_CLIENT_OK) return status;
-    client->changes = (int64_t)response->result->rows_affected;
-    client->last_insert_rowid = response->result->last_insert_rowid;
+    dqlc_note_changes(client, (int64_t)response->result->rows_affected, response->result->last_insert_rowid);
     dqlc_response_free(response);
     return status;
 }

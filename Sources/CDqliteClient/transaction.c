@@ -42,7 +42,8 @@ static int open_transaction(dqlite_client *client, uint64_t session_id, int mode
     }
     int status = client->options[DQLITE_CLIENT_HEARTBEATS] ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) return status;
-    const char *sql = mode == DQLITE_CLIENT_IMMEDIATE ? "BEGIN IMMEDIATE" : "BEGIN DEFERRED";
+    const char *sql = mode == DQLITE_CLIENT_DEFERRED ? "BEGIN DEFERRED" : "BEGIN IMMEDIATE";
+    client->accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
     return run(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
@@ -60,7 +61,7 @@ void dqlc_end_transaction(dqlite_client *client) {
     if (!client->transaction) return;
     dqlc_close_session(client, client->transaction);
     client->transaction = 0;
-    client->is_in_doubt = client->is_snapshot = false;
+    client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = false;
 }
 
 int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
@@ -97,7 +98,7 @@ int dqlite_client_transaction_state(const dqlite_client *client) {
 }
 
 int dqlite_client_begin(dqlite_client *client, int mode) {
-    if (mode < DQLITE_CLIENT_IMMEDIATE || mode > DQLITE_CLIENT_READ_ONLY) {
+    if (mode < DQLITE_CLIENT_IMMEDIATE || mode > DQLITE_CLIENT_EARLY_RESPONSES) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown mode %d for a transaction", mode);
     }
     if (client->transaction) {

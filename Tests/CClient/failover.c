@@ -14,6 +14,7 @@ static char outcomes[MAXIMUM_WRITES];
 static void *write_until_done(void *argument) {
     int writer = (int)(intptr_t)argument;
     bool uses_transactions = writer % 2;
+    int mode = writer == 3 ? DQLITE_CLIENT_EARLY_RESPONSES : DQLITE_CLIENT_IMMEDIATE;
     dqlite_client *client = open_patiently(addresses, "counter");
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, writer == 1));
     bool returns_rows = writer == 2 || writer == 4;
@@ -25,7 +26,7 @@ static void *write_until_done(void *argument) {
         int id = ++last_write;
         CHECK(id < MAXIMUM_WRITES);
         OK(dqlite_client_bind_int64(insert, 1, id));
-        int status = uses_transactions ? dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE) : DQLITE_CLIENT_OK;
+        int status = uses_transactions ? dqlite_client_begin(client, mode) : DQLITE_CLIENT_OK;
         if (writer == 4 && has_batches()) {
             dqlite_client_batch_clear(batch);
             OK(dqlite_client_batch_add(batch, insert, 1));

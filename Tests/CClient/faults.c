@@ -324,6 +324,18 @@ static void lost_transaction_rejects_its_statements(void) {
     stop(&at_begin, client);
 }
 
+static void early_responses_end_before_the_commit(void) {
+    struct mock mock = {0};
+    dqlite_client *client = start(&mock);
+    OK(dqlite_client_begin(client, DQLITE_CLIENT_EARLY_RESPONSES));
+    OK(dqlite_client_exec(client, WRITE));
+    CHECK(mock.early == 2);
+    OK(dqlite_client_commit(client));
+    OK(dqlite_client_exec(client, WRITE));
+    CHECK(mock.early == 2);
+    stop(&mock, client);
+}
+
 static void old_node_is_named(void) {
     struct mock mock = {.kind = EXEC, .failure = failure(1005, 1)};
     mock.failure.message = "unrecognized request type";
@@ -422,6 +434,7 @@ void test_mocks(void) {
     RUN(client_follows_the_leader_address);
     RUN(write_after_idle_failure_is_sent_once);
     RUN(lost_transaction_rejects_its_statements);
+    RUN(early_responses_end_before_the_commit);
     RUN(old_node_is_named);
     RUN(long_message_is_cut_between_characters);
     RUN(transport_carries_all_bytes);

@@ -50,6 +50,7 @@ static bool transmit_bytes(struct mock *mock, int socket, uint64_t id) {
 // Returns whether the connection continues.
 static bool handle(struct mock *mock, int socket, const Dqlite__Request *request) {
     if (request->body_case == DQLITE__REQUEST__BODY_LEADER) mock->pings++;
+    mock->early += request->accepts_early_response;
     bool matches = request->body_case == mock->kind &&
                    (!mock->sql || strncmp(request->exec_sql->sql, mock->sql, strlen(mock->sql)) == 0);
     if (!matches || (++mock->requests > mock->times && mock->times > 0)) {

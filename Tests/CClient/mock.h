@@ -30,6 +30,8 @@ struct mock {
     atomic_int requests, pings, closed;
     // The `timeout_ms` of the last mishandled request.
     atomic_int timeout;
+    // The number of requests that have accepted an early response.
+    atomic_int early;
     int listener;
     atomic_bool is_stopping;
     pthread_t thread;

@@ -120,6 +120,34 @@ static void trigger_commits_nothing(dqlite_client *client) {
     dqlite_client_rollback(client);
 }
 
+static void changes_that_remain_are_reported(dqlite_client *client) {
+    OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+    const char *sql = "INSERT OR FAIL INTO author (name) VALUES ('c'), ('a')";
+    FAILS(dqlite_client_exec(client, sql), ERROR, OUTCOME_UNKNOWN, "UNIQUE");
+    FAILS(dqlite_client_exec(client, ADD("d") ";" ADD("a")), ERROR, OUTCOME_UNKNOWN, "UNIQUE");
+    FAILS(dqlite_client_exec(client, ADD("a")), ERROR, NOT_COMMITTED, "UNIQUE");
+    CHECK(integer(client, "SELECT count(*) FROM author") == 4);
+    dqlite_client_rollback(client);
+}
+
+static void statement_after_commit_is_a_lasting_error(dqlite_client *client) {
+    OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+    FAILS(dqlite_client_exec(client, "COMMIT; BEGIN"), TRANSACTION_ENDED, NOT_COMMITTED, "after COMMIT");
+    CHECK(!dqlite_client_error_is_temporary(client));
+    dqlite_client_rollback(client);
+}
+
+static void rowid_outlasts_other_statements(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "INSERT INTO book VALUES (71, 1)"));
+    const char *calls[] = {"UPDATE book SET author = 2", "begin", ">DELETE FROM book RETURNING id", "commit"};
+    for (size_t index = 0; index < sizeof calls / sizeof *calls; index++) {
+        OK(run(client, calls[index]));
+        CHECK(dqlite_client_last_insert_rowid(client) == 71);
+    }
+    OK(dqlite_client_exec(client, "INSERT INTO book VALUES (0, 1)"));
+    CHECK(dqlite_client_last_insert_rowid(client) == 0);
+}
+
 static void strict_binds_need_a_reset(dqlite_client *client) {
     dqlite_client_stmt *stmt = prepare(client, "SELECT id FROM author WHERE id = ?");
     OK(dqlite_client_bind_int64(stmt, 1, 1));
@@ -140,6 +168,11 @@ void test_scripts(const char *addresses) {
     RUN(calls_do_what_sqlite_does, addresses);
     RUN(script_must_end_its_transaction, client);
     RUN(trigger_commits_nothing, client);
+    if (!has_old_nodes()) {
+        RUN(changes_that_remain_are_reported, client);
+        RUN(statement_after_commit_is_a_lasting_error, client);
+    }
+    RUN(rowid_outlasts_other_statements, client);
     RUN(strict_binds_need_a_reset, client);
     dqlite_client_close(client);
 }

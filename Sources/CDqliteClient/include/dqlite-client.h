@@ -93,7 +93,8 @@ enum {
     DQLITE_CLIENT_NOT_COMMITTED = 1,
     // The write was committed, and only a later step failed. Of several statements, at least one was committed.
     DQLITE_CLIENT_COMMITTED = 2,
-    // The write may or may not be committed. Check the data before you repeat it.
+    // The write may or may not be committed. Check the data before you repeat it. If the transaction is still open, the
+    // call may have left changes in it, as INSERT OR FAIL does, and a commit would include them.
     DQLITE_CLIENT_OUTCOME_UNKNOWN = 3
 };
 
@@ -223,6 +224,8 @@ DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
 // or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With
 // RETURNING, they return -1 and 0 until its last row has arrived, and always with nodes up to 0.4.0.
+//
+// The rowid lasts until the next call with INSERT or REPLACE. If that call adds no row, the rowid can be 0.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
 DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
 
@@ -281,7 +284,11 @@ enum {
     DQLITE_CLIENT_DEFERRED = 1,
     // Lets all queries read one snapshot, and holds up no writer. Only dqlite_client_step() can run statements, and
     // only a SELECT or VALUES.
-    DQLITE_CLIENT_READ_ONLY = 2
+    DQLITE_CLIENT_READ_ONLY = 2,
+    // Like DQLITE_CLIENT_IMMEDIATE, but concurrent transactions share their syncs and round trips between the nodes.
+    // Rows and errors can depend on other transactions that are not committed yet, and that a failover can discard. Act
+    // on them only after dqlite_client_commit() has succeeded, or dqlite_client_exec() with "ROLLBACK".
+    DQLITE_CLIENT_EARLY_RESPONSES = 3
 };
 
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
