@@ -123,6 +123,10 @@ int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
             &client->error, DQLITE_CLIENT_MISUSE, "invalid value %lld for option %d: expected %d to %d%s",
             (long long)value, option, minimum, maximum, unit);
     }
+    if (option == DQLITE_CLIENT_SESSION && value != client->options[option]) {
+        int status = dqlc_replace_session(client, value != 0);
+        if (status != DQLITE_CLIENT_OK) return status;
+    }
     client->options[option] = value;
     return DQLITE_CLIENT_OK;
 }

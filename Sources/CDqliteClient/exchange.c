@@ -19,6 +19,7 @@ static int finish(dqlite_client *client) {
     } else if (call->is_committed) {
         error->outcome = DQLITE_CLIENT_COMMITTED;
     }
+    client->misses_end = !call->has_end;
     bool has_ended = client->transaction && !client->is_snapshot && call->has_end && !call->is_in_transaction;
     if (has_ended || error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
@@ -138,6 +139,11 @@ static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     client->call.has_end = true;
     client->call.is_in_transaction = end->in_transaction;
     client->call.has_committed = end->has_committed;
+    client->misses_end = false;
+    if (client->session && end->in_transaction && !client->transaction) {
+        client->transaction = client->session;
+        client->is_rolled_back = false;
+    }
     if (end->changes_rows) dqlc_note_changes(client, (int64_t)end->rows_affected, end->last_insert_rowid);
 }
 
@@ -146,7 +152,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
     if (client->error.code == DQLITE_CLIENT_TRANSACTION_ENDED && client->call.has_end && client->call.has_committed &&
-        client->transaction) {
+        client->transaction && !client->session) {
         strcpy(
             client->error.message,
             "the statements after COMMIT were not run, because it has ended the transaction; run them in another call");

@@ -22,7 +22,7 @@
 enum {
     // An internal result: wait for the socket, then call the function again.
     DQLC_AGAIN = -1,
-    DQLC_OPTION_COUNT = DQLITE_CLIENT_STRICT_BINDS + 1,
+    DQLC_OPTION_COUNT = DQLITE_CLIENT_SESSION + 1,
     DQLC_MAXIMUM_ENVELOPE = 64 << 20,
     // The number of bytes of a result that the node may send ahead.
     DQLC_WINDOW = 256 << 10,
@@ -162,11 +162,13 @@ struct dqlc_link {
     uint64_t last_request_id;
     // The session for exactly-once writes, or 0, and the cluster that it belongs to.
     uint64_t write_session, cluster;
+    // The client's own session, if this connection has carried one of its requests.
+    uint64_t session;
     // The last applied index in a response, and when it arrived.
     uint64_t applied_index;
     int64_t applied_time;
     // The node reports these when it opens the database.
-    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches;
+    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches, reports_ends;
     int64_t heartbeat_interval;
     // Whether a transaction needs heartbeats, and when the next one is due.
     bool needs_heartbeats;
@@ -266,6 +268,11 @@ struct dqlite_client {
     dqlite_client_stmt *receiver;
     // The first of the statements whose rows the program is reading, or NULL.
     dqlite_client_stmt *readers;
+    // The session of all calls, or 0 without DQLITE_CLIENT_SESSION, and whether a call may have left state in it.
+    uint64_t session;
+    bool has_used_session;
+    // Whether a request has failed, and the node has not said since then whether a transaction is open.
+    bool misses_end;
     // The session of the open transaction, or 0.
     uint64_t transaction;
     // Whether that transaction is a read-only snapshot, and whether the node has ended it.
@@ -386,6 +393,18 @@ void dqlc_end_transaction(dqlite_client *client);
 int dqlc_check_script(dqlite_client *client, uint64_t session_id);
 // Resets the statements of the transaction whose rows are being read.
 void dqlc_reset_readers(dqlite_client *client);
+
+// MARK: session.c
+
+// Replaces the client's session with a new one, or with none.
+int dqlc_replace_session(dqlite_client *client, bool keeps_session);
+bool dqlc_has_lost_session(const dqlite_client *client);
+// Sets the error for a lost session. `cause` is the error with which the call has noticed that, or NULL.
+int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause);
+// Makes the request of a call part of the client's session. Call this before dqlc_lock().
+int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request);
+// Returns the result of such a call, whose request has ended with `status`.
+int dqlc_leave_session(dqlite_client *client, int status);
 
 // MARK: local.c
 

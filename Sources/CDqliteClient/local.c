@@ -16,6 +16,10 @@ int dqlite_client_read_locally(dqlite_client *client, int64_t maximum_lag_ms) {
     if (client->transaction) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
+    if (client->session) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE, "local reads cannot use the session; use another client");
+    }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     if (client->local_lag < 0) dqlc_disconnect(client);

@@ -19,6 +19,7 @@ static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
     if (client->transaction || client->call.cancellation || error->is_mismatch || error->is_overload) return false;
+    if (dqlc_has_lost_session(client)) return false;
     if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != DQLC_BUSY) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
@@ -27,6 +28,8 @@ static bool may_repeat(const dqlite_client *client) {
 static bool is_resolvable(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (client->call.cancellation || client->is_in_doubt) return false;
+    // The request has changed only the session, which would end if the client asked.
+    if (client->session && client->link && client->call.has_end && !client->call.has_committed) return false;
     // An older node says "unknown" for any error in a script's own transaction.
     bool is_sql_error = error->code == DQLITE_CLIENT_ERROR && error->sqlite_code != DQLC_INTERRUPT;
     if (client->call.is_script && is_sql_error) return false;
@@ -47,6 +50,7 @@ static bool back_off(dqlite_client *client, int64_t *backoff) {
 }
 
 static int ensure_connection(dqlite_client *client) {
+    if (dqlc_has_lost_session(client)) return dqlc_fail_session(client, NULL);
     if (client->link) return DQLITE_CLIENT_OK;
     if (!client->transaction) return dqlc_search(client);
     dqlc_fail(
@@ -85,7 +89,8 @@ static int
 attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, Dqlite__Response **response) {
     bool may_commit = client->transaction ? client->call.may_commit : !client->call.is_idempotent;
     // After a COMMIT in the program's own SQL, the program could continue with a session that no longer exists.
-    bool is_exactly_once = client->transaction ? client->call.ends_transaction : may_commit;
+    // With DQLITE_CLIENT_SESSION, its next call reports that.
+    bool is_exactly_once = client->transaction && !client->session ? client->call.ends_transaction : may_commit;
     request->exactly_once_session = request->exactly_once_sequence = 0;
     // If the leader failed while the client was idle, a write that is not sent has a known outcome.
     if (may_commit) dqlc_check_connection(client);
@@ -93,7 +98,12 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     int status = ensure_connection(client);
     if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    const struct dqlc_link *link = client->link;
+    struct dqlc_link *link = client->link;
+    if (client->session && !link->reports_ends) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_ERROR, "the leader is too old for DQLITE_CLIENT_SESSION, so upgrade it");
+    }
+    link->session = client->session;
     if (request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH && !link->knows_batches) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_ERROR, "the leader is too old for batches, so upgrade it");
     }
@@ -172,7 +182,8 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
         int status = attempt(client, request, &origin, response);
         bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
         if (is_resolved) status = resolve(client, request, origin, response);
-        if (client->transaction && (client->call.has_end ? client->call.has_committed : traits.may_commit) &&
+        if (client->transaction && !client->session &&
+            (client->call.has_end ? client->call.has_committed : traits.may_commit) &&
             (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
             client->is_in_doubt = true;
         }
@@ -227,14 +238,15 @@ int dqlc_run(
         request->session_id = client->transaction;
         request->in_transaction = !client->is_snapshot;
     }
-    int status = dqlc_localize(client, request, traits);
+    bool is_inside = request->in_transaction && !traits.ends_transaction;
+    int status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
     if (status != DQLITE_CLIENT_OK) return status;
     dqlc_lock(client);
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
     status = repeat(client, request, traits, response);
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !client->is_rolled_back;
-    bool is_inside = request->in_transaction && !traits.ends_transaction;
-    if (has_failed && is_inside && client->link && !client->call.has_end) check_transaction(client);
+    bool is_connected = client->link && !dqlc_has_lost_session(client);
+    if (has_failed && is_inside && is_connected && !client->call.has_end) check_transaction(client);
     // The program's own COMMIT or ROLLBACK has succeeded.
     if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
         dqlc_end_transaction(client);
@@ -246,6 +258,7 @@ int dqlc_run(
         }
         dqlc_close_session(client, request->session_id);
     }
+    if (client->session) status = dqlc_leave_session(client, status);
     dqlc_unlock(client);
     return status;
 }

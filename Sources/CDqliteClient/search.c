@@ -162,6 +162,8 @@ static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse
     link->knows_resolve = has_feature(opened, DQLITE__FEATURE__FEATURE_RESOLVE);
     link->knows_await_change = has_feature(opened, DQLITE__FEATURE__FEATURE_AWAIT_CHANGE);
     link->knows_batches = has_feature(opened, DQLITE__FEATURE__FEATURE_ATOMIC_BATCH);
+    // StatementEnd has no feature of its own, but came with this one.
+    link->reports_ends = has_feature(opened, DQLITE__FEATURE__FEATURE_CHECKED_READS);
     uint64_t interval = opened->heartbeat_interval_ms;
     link->heartbeat_interval = interval == 0 ? 0 : interval < 10 ? 10 : interval > 60000 ? 60000 : (int64_t)interval;
 }

@@ -1,4 +1,4 @@
-// Transactions. Each has a session of its own, so that it leaves no state behind.
+// Transactions. Each has a session of its own, so that it leaves no state behind, unless the client keeps one.
 #include "internal.h"
 
 #include <unistd.h>
@@ -59,7 +59,9 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 // Closing the session also rolls back a transaction that SQLite has kept open after a failed COMMIT.
 void dqlc_end_transaction(dqlite_client *client) {
     if (!client->transaction) return;
-    dqlc_close_session(client, client->transaction);
+    if (!client->session) dqlc_close_session(client, client->transaction);
+    // A later transaction in the same session must not reset these statements.
+    for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
     client->transaction = 0;
     client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = false;
 }
@@ -79,7 +81,7 @@ int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
     dqlc_fail(
         &client->error, DQLITE_CLIENT_ERROR,
         "the script has left a transaction open, which was rolled back; end it with COMMIT, or use "
-        "dqlite_client_begin()");
+        "dqlite_client_begin() or DQLITE_CLIENT_SESSION");
     client->error.outcome = outcome;
     return client->error.code;
 }
@@ -93,7 +95,8 @@ void dqlc_reset_readers(dqlite_client *client) {
 
 int dqlite_client_transaction_state(const dqlite_client *client) {
     if (!client->transaction) return DQLITE_CLIENT_NO_TRANSACTION;
-    bool is_lost = !client->link || client->is_rolled_back || client->process != getpid();
+    bool is_lost =
+        !client->link || dqlc_has_lost_session(client) || client->is_rolled_back || client->process != getpid();
     return is_lost ? DQLITE_CLIENT_TRANSACTION_LOST : DQLITE_CLIENT_TRANSACTION_OPEN;
 }
 
@@ -104,10 +107,17 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     if (client->transaction) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
+    if (client->session && mode == DQLITE_CLIENT_READ_ONLY) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE,
+            "a read-only transaction cannot use the session; use DQLITE_CLIENT_DEFERRED, or another client");
+    }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    uint64_t session_id = ++client->last_session_id;
+    uint64_t session_id = client->session ? client->session : ++client->last_session_id;
     status = open_transaction(client, session_id, mode);
+    // A BEGIN that was interrupted may have run.
+    if (status != DQLITE_CLIENT_OK && client->session) dqlite_client_rollback(client);
     client->transaction = session_id;
     client->is_rolled_back = false;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
@@ -120,6 +130,7 @@ int dqlite_client_commit(dqlite_client *client) {
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
     if (!client->is_snapshot) status = run(client, client->transaction, "COMMIT", traits);
+    if (status != DQLITE_CLIENT_OK && client->session) dqlite_client_rollback(client);
     dqlc_end_transaction(client);
     return status;
 }
@@ -132,8 +143,10 @@ void dqlite_client_rollback(dqlite_client *client) {
     // Wait for the node, so that the write lock is free when this function returns.
     if (!client->is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
-        int status = run(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){0});
+        int status = run(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);
+    } else if (client->session) {
+        dqlc_disconnect(client);
     }
     dqlc_end_transaction(client);
     client->error = error;

@@ -341,6 +341,8 @@ static void old_node_is_named(void) {
     mock.failure.message = "unrecognized request type";
     dqlite_client *client = start(&mock);
     FAILS(dqlite_client_exec(client, WRITE), ERROR, NOT_COMMITTED, "older than this client");
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
+    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "too old for DQLITE_CLIENT_SESSION");
     stop(&mock, client);
 }
 

@@ -85,6 +85,7 @@ int main(int argc, char **argv) {
         test_statements(argv[2]);
         test_reading(argv[2]);
         test_scripts(argv[2]);
+        if (!has_old_nodes()) test_sessions(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);

@@ -38,6 +38,23 @@ static const char *const scripts[][8] = {
     {"begin", ADD("c"), "INSERT OR ROLLBACK INTO author VALUES (1, 'x')"},
 };
 
+// These need DQLITE_CLIENT_SESSION.
+static const char *const sessions[][8] = {
+    {"PRAGMA foreign_keys = OFF; CREATE TABLE n (id INTEGER PRIMARY KEY, name)",
+     "INSERT INTO n SELECT * FROM author; DROP TABLE author; ALTER TABLE n RENAME TO author"},
+    {">PRAGMA legacy_alter_table = OFF", ">PRAGMA busy_timeout = 9", "PRAGMA cache_size = 9", "PRAGMA query_only = 1",
+     ADD("c")},
+    {">BEGIN", ">" ADD("c"), ADD("a"), "BEGIN", ">COMMIT", "COMMIT"},
+    {"SAVEPOINT a", ADD("c"), ">SAVEPOINT b", ADD("d"), "ROLLBACK TO b", ">RELEASE a"},
+    {"BEGIN", "COMMIT; BEGIN", ADD("c"), "ROLLBACK; BEGIN", ADD("d"), "commit"},
+    {"BEGIN; SELEC", ADD("c"), "ROLLBACK"},
+    {"begin", "CREATE TEMP TABLE book (id, author)", "commit", ">INSERT INTO temp.book VALUES (7, 7)"},
+    {ADD("c"), "UPDATE book SET author = last_insert_rowid()"},
+    {"BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO book VALUES (3, 3)", "COMMIT", ADD("c"), "COMMIT"},
+};
+
+static bool keeps_session;
+
 static int run(dqlite_client *client, const char *sql) {
     if (strcmp(sql, "begin") == 0) return dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE);
     if (strcmp(sql, "commit") == 0) return dqlite_client_commit(client);
@@ -64,14 +81,14 @@ static void compare_rows(dqlite_client *client, sqlite3 *plain) {
 
 static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call) {
 #define HOLDS(condition) check(condition, call, client, __FILE__, __LINE__)
-    bool is_own_session = sqlite3_get_autocommit(plain) && strcmp(call, "begin") != 0;
+    bool is_own_session = !keeps_session && sqlite3_get_autocommit(plain) && strcmp(call, "begin") != 0;
     int changes = sqlite3_total_changes(plain);
     int expected = sqlite3_exec(plain, call + (*call == '>'), NULL, NULL, NULL), status = run(client, call);
     HOLDS((status == DQLITE_CLIENT_OK) == (expected == SQLITE_OK));
     if (expected != SQLITE_OK) {
         HOLDS(dqlite_client_error_sqlite_code(client) == sqlite3_extended_errcode(plain));
         HOLDS(strstr(dqlite_client_error_message(client), sqlite3_errmsg(plain)));
-        HOLDS(has_old_nodes() || dqlite_client_error_outcome(client) != DQLITE_CLIENT_OUTCOME_UNKNOWN);
+        HOLDS(has_old_nodes() || keeps_session || dqlite_client_error_outcome(client) != DQLITE_CLIENT_OUTCOME_UNKNOWN);
     } else if (changes != sqlite3_total_changes(plain) && !(has_old_nodes() && *call == '>')) {
         HOLDS(dqlite_client_changes(client) == sqlite3_changes(plain));
         HOLDS(!strstr(call, "INSERT") || dqlite_client_last_insert_rowid(client) == sqlite3_last_insert_rowid(plain));
@@ -87,20 +104,33 @@ static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call
     HOLDS(is_open == !sqlite3_get_autocommit(plain));
 }
 
+static void compare_calls(const char *addresses, const char *const *calls) {
+    static int count;
+    char name[32];
+    snprintf(name, sizeof name, "script-%d", count++);
+    dqlite_client *client = open_patiently(addresses, name);
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, keeps_session));
+    sqlite3 *plain;
+    CHECK(sqlite3_open(":memory:", &plain) == SQLITE_OK);
+    compare_call(client, plain, "PRAGMA foreign_keys = ON;" SCHEMA);
+    for (; *calls; calls++) compare_call(client, plain, *calls);
+    dqlite_client_rollback(client);
+    sqlite3_exec(plain, "ROLLBACK", NULL, NULL, NULL);
+    compare_rows(client, plain);
+    sqlite3_close(plain);
+    dqlite_client_close(client);
+}
+
 static void calls_do_what_sqlite_does(const char *addresses) {
-    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
-        char name[32];
-        snprintf(name, sizeof name, "script-%zu", index);
-        dqlite_client *client = open_patiently(addresses, name);
-        sqlite3 *plain;
-        CHECK(sqlite3_open(":memory:", &plain) == SQLITE_OK);
-        compare_call(client, plain, SCHEMA);
-        for (const char *const *call = scripts[index]; *call; call++) compare_call(client, plain, *call);
-        dqlite_client_rollback(client);
-        compare_rows(client, plain);
-        sqlite3_close(plain);
-        dqlite_client_close(client);
-    }
+    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) compare_calls(addresses, scripts[index]);
+}
+
+static void session_does_what_sqlite_does(const char *addresses) {
+    keeps_session = true;
+    calls_do_what_sqlite_does(addresses);
+    for (size_t index = 0; index < sizeof sessions / sizeof *sessions; index++)
+        compare_calls(addresses, sessions[index]);
+    keeps_session = false;
 }
 
 static void script_must_end_its_transaction(dqlite_client *client) {
@@ -169,6 +199,7 @@ void test_scripts(const char *addresses) {
     RUN(script_must_end_its_transaction, client);
     RUN(trigger_commits_nothing, client);
     if (!has_old_nodes()) {
+        RUN(session_does_what_sqlite_does, addresses);
         RUN(changes_that_remain_are_reported, client);
         RUN(statement_after_commit_is_a_lasting_error, client);
     }

@@ -39,6 +39,7 @@ void test_polling(void);
 void test_statements(const char *addresses);
 void test_reading(const char *addresses);
 void test_scripts(const char *addresses);
+void test_sessions(const char *addresses);
 void test_tokens(const char *path);
 void test_batches(const char *addresses);
 void test_processes(const char *addresses);

@@ -82,6 +82,8 @@ enum {
     DQLITE_CLIENT_PROTOCOL_ERROR = 10,
     // The transaction has already ended. Call dqlite_client_rollback().
     DQLITE_CLIENT_TRANSACTION_ENDED = 11,
+    // Only with DQLITE_CLIENT_SESSION: the session has ended. Call dqlite_client_reset_session().
+    DQLITE_CLIENT_SESSION_LOST = 12,
     // Not errors: the results of dqlite_client_step().
     DQLITE_CLIENT_ROW = 100,
     DQLITE_CLIENT_DONE = 101
@@ -166,7 +168,9 @@ enum {
     DQLITE_CLIENT_DECLARED_TYPES = 8,
     // 1 makes dqlite_client_bind_*() fail with DQLITE_CLIENT_MISUSE while the statement's rows are being read, as in
     // SQLite (0). Set it in new programs: after a forgotten dqlite_client_reset(), a step would return an old row.
-    DQLITE_CLIENT_STRICT_BINDS = 9
+    DQLITE_CLIENT_STRICT_BINDS = 9,
+    // 1 runs all calls in one session (0); see "Sessions". Set it in bindings for other languages, and for migrations.
+    DQLITE_CLIENT_SESSION = 10
 };
 
 // Sets an option for all later calls.
@@ -178,10 +182,28 @@ DQLITE_CLIENT_API int dqlite_client_set_option(dqlite_client *client, int option
 // not during or after dqlite_client_close().
 DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 
+// MARK: Sessions
+//
+// With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite. PRAGMA settings and TEMP objects last
+// from call to call. SQL can begin and end transactions, and dqlite_client_transaction_state() follows it. The client
+// asks for the lost response of any statement that commits. If an error ends a transaction, all statements fail until
+// you call dqlite_client_rollback().
+//
+// The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
+// All statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings. That error has an
+// outcome, and is not temporary.
+//
+// A session needs nodes of 0.5.0 or later. It excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
+
+// Rolls back an open transaction, and replaces the session with an empty one. Run your PRAGMAs again afterward.
+// Prepared statements remain usable.
+DQLITE_CLIENT_API int dqlite_client_reset_session(dqlite_client *client);
+
 // MARK: Statements
 //
 // Outside a transaction, each call may run on another leader than the previous one. No state lasts from one call to the
-// next, so the node rejects a call that is only BEGIN, a TEMP object, or PRAGMA settings.
+// next, so the node rejects a call that is only BEGIN, a TEMP object, or PRAGMA settings. To keep such state, set
+// DQLITE_CLIENT_SESSION.
 
 // Runs one or more statements without parameters, and discards their rows. The first error ends the call, and the
 // statements before it keep their effect. SQL with a parameter fails with DQLITE_CLIENT_MISUSE.
@@ -295,7 +317,7 @@ enum {
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
 // use savepoints and TEMP objects, which end with the transaction. COMMIT or ROLLBACK at the end of a call ends it
 // too, except that nodes up to 0.4.0 do not report that. SQLite ignores PRAGMA foreign_keys in a transaction, so
-// rebuild a table with one script for dqlite_client_exec() instead.
+// rebuild a table with DQLITE_CLIENT_SESSION, or with one script for dqlite_client_exec().
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the

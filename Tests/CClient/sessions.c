@@ -1,0 +1,151 @@
+// Errors and lost connections with DQLITE_CLIENT_SESSION. scripts.c compares its results with SQLite.
+#include "support.h"
+
+#include <errno.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define STATE(state) CHECK(dqlite_client_transaction_state(client) == DQLITE_CLIENT_##state)
+
+// A transport that breaks at the next request with a `~` in a comment, or at its response.
+static _Atomic enum { NOTHING, REQUEST, RESPONSE, NEXT_BYTES } loss;
+
+static void *lossy_open(void *context, int socket, const char *address) {
+    (void)context, (void)address;
+    return (void *)(intptr_t)socket;
+}
+
+static int64_t lossy_read(void *stream, void *bytes, size_t size) {
+    ssize_t count = recv((int)(intptr_t)stream, bytes, size, 0);
+    if (count < 0) return errno == EAGAIN ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
+    if (loss != NEXT_BYTES) return count;
+    loss = NOTHING;
+    return DQLITE_CLIENT_IO_FAILED;
+}
+
+static int64_t lossy_write(void *stream, const void *bytes, size_t size) {
+    bool is_marked = false;
+    for (size_t index = 0; index + 3 <= size; index++) is_marked |= memcmp((const char *)bytes + index, "--~", 3) == 0;
+    if (is_marked && loss == REQUEST) shutdown((int)(intptr_t)stream, SHUT_RDWR);
+    if (is_marked) loss = loss == RESPONSE ? NEXT_BYTES : NOTHING;
+    ssize_t count = send((int)(intptr_t)stream, bytes, size, 0);
+    return count >= 0 ? count : errno == EAGAIN ? DQLITE_CLIENT_WANT_WRITE : DQLITE_CLIENT_IO_FAILED;
+}
+
+static void lossy_close(void *stream) {
+    (void)stream;
+}
+
+// Checks that nothing runs until the session is replaced, and that the table then has this many rows. Empties it.
+static void check_loss(dqlite_client *client, int rows) {
+    for (int count = 0; count < 2; count++) {
+        FAILS(dqlite_client_exec(client, "INSERT INTO t VALUES (9)"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        CHECK(!dqlite_client_error_is_temporary(client));
+        dqlite_client_rollback(client);
+    }
+    FAILS(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE), SESSION_LOST, NOT_COMMITTED, "reset_session");
+    FAILS(dqlite_client_connect(client), SESSION_LOST, NOT_COMMITTED, "reset_session");
+    OK(dqlite_client_reset_session(client));
+    OK(dqlite_client_exec(client, "DELETE FROM t"));
+    CHECK(dqlite_client_changes(client) == rows);
+}
+
+static void lost_commit_has_an_outcome(dqlite_client *client) {
+    const char *commits[] = {"COMMIT --~", "RELEASE s --~"};
+    for (int index = 0; index < 8; index++) {
+        bool is_stepped = index & 2, arrives = index & 4;
+        dqlite_client_stmt *commit = prepare(client, commits[index & 1]);
+        OK(dqlite_client_exec(client, "SAVEPOINT s; INSERT INTO t VALUES (1)"));
+        loss = arrives ? RESPONSE : REQUEST;
+        int status = is_stepped ? dqlite_client_step(commit) : dqlite_client_execute(commit);
+        if (arrives) {
+            CHECK_CLIENT(status == (is_stepped ? DQLITE_CLIENT_DONE : DQLITE_CLIENT_OK));
+            STATE(NO_TRANSACTION);
+        } else {
+            FAILS(status, SESSION_LOST, NOT_COMMITTED, "connection");
+            STATE(TRANSACTION_LOST);
+        }
+        dqlite_client_finalize(commit);
+        check_loss(client, arrives);
+    }
+}
+
+static void only_an_unused_session_is_replaced(dqlite_client *client) {
+    const char *calls[] = {"SELECT 1 --~", "INSERT INTO t VALUES (1) --~", "BEGIN; INSERT INTO t VALUES (1) --~"};
+    for (int index = 0; index < 3; index++) {
+        OK(dqlite_client_reset_session(client));
+        loss = REQUEST;
+        OK(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF --~"));
+        loss = index == 1 ? REQUEST : RESPONSE;
+        FAILS(dqlite_client_exec(client, calls[index]), SESSION_LOST, NOT_COMMITTED, "connection");
+        check_loss(client, 0);
+    }
+}
+
+static void errors_keep_the_session(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE mark AS SELECT 7; BEGIN"));
+    FAILS(dqlite_client_exec(client, "INSERT OR FAIL INTO t VALUES (1), (1)"), ERROR, OUTCOME_UNKNOWN, "UNIQUE");
+    STATE(TRANSACTION_OPEN);
+    FAILS(dqlite_client_exec(client, "INSERT OR ROLLBACK INTO t VALUES (1)"), ERROR, NOT_COMMITTED, "UNIQUE");
+    STATE(TRANSACTION_LOST);
+    FAILS(dqlite_client_exec(client, "INSERT INTO t VALUES (2)"), TRANSACTION_ENDED, NOT_COMMITTED, "has ended");
+    dqlite_client_rollback(client);
+
+    OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (3); INSERT INTO child VALUES (4)"));
+    FAILS(dqlite_client_commit(client), ERROR, NOT_COMMITTED, "FOREIGN KEY");
+    CHECK(integer(client, "SELECT count(*) FROM t") == 0 && integer(client, "SELECT * FROM mark") == 7);
+    STATE(NO_TRANSACTION);
+    OK(dqlite_client_reset_session(client));
+    FAILS(dqlite_client_exec(client, "SELECT * FROM mark"), ERROR, NOT_COMMITTED, "no such table");
+}
+
+static void rows_outlast_later_transactions(dqlite_client *client) {
+    dqlite_client_stmt *stmt = prepare(
+        client, "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1000) "
+                "INSERT INTO t SELECT i FROM n RETURNING zeroblob(1000)");
+    OK(dqlite_client_exec(client, "BEGIN"));
+    ROW(stmt);
+    OK(dqlite_client_exec(client, "COMMIT"));
+    OK(dqlite_client_exec(client, "BEGIN"));
+    dqlite_client_rollback(client);
+    for (int count = 1; count < 1000; count++) ROW(stmt);
+    DONE(stmt);
+    dqlite_client_finalize(stmt);
+    CHECK(integer(client, "SELECT count(*) FROM t") == 1000);
+}
+
+static void session_stays_with_the_parent(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF"));
+    pid_t child = fork();
+    if (child == 0) _Exit(dqlite_client_exec(client, "SELECT 1"));
+    int status;
+    CHECK(waitpid(child, &status, 0) == child && WEXITSTATUS(status) == DQLITE_CLIENT_SESSION_LOST);
+    CHECK(integer(client, "PRAGMA foreign_keys") == 0);
+}
+
+static void nothing_bypasses_the_session(dqlite_client *client) {
+    FAILS(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY), MISUSE, NOT_COMMITTED, "cannot use the session");
+    FAILS(dqlite_client_read_locally(client, 0), MISUSE, NOT_COMMITTED, "cannot use the session");
+    OK(dqlite_client_exec(client, "BEGIN"));
+    FAILS(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 0), MISUSE, NOT_COMMITTED, "transaction is open");
+    dqlite_client_rollback(client);
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 0));
+    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "needs a session");
+}
+
+void test_sessions(const char *addresses) {
+    dqlite_client *client = open_patiently(addresses, "sessions");
+    OK(dqlite_client_set_transport(client, NULL, lossy_open, lossy_read, lossy_write, lossy_close));
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
+    OK(dqlite_client_exec(
+        client, "CREATE TABLE t (x PRIMARY KEY); CREATE TABLE child (x REFERENCES t DEFERRABLE INITIALLY DEFERRED)"));
+    RUN(lost_commit_has_an_outcome, client);
+    RUN(session_stays_with_the_parent, client);
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, 1));
+    RUN(only_an_unused_session_is_replaced, client);
+    RUN(errors_keep_the_session, client);
+    RUN(rows_outlast_later_transactions, client);
+    RUN(nothing_bypasses_the_session, client);
+    dqlite_client_close(client);
+}
