@@ -223,6 +223,10 @@ def test_examples(dqlite, flags):
             else:
                 raise AssertionError("the example ended before it found another leader")
 
+    print("Examples/Python")
+    run(sys.executable, "-B", HERE / "binding.py", dqlite, LD_LIBRARY_PATH=os.path.abspath("a prefix/lib"),
+        PYTHONPATH=f"{ROOT}/Examples/Python:{ROOT}/Tests/Harnesses/Support")
+
     print("docs/clients.md")
     with running(dqlite, *CALM) as cluster:
         run("cc", "-std=c11", *WARNINGS, example("notes.c", cluster), *flags, "-o", "notes")
