@@ -1,4 +1,4 @@
-// Compares fields by number and, in the dqlite encoding, by order.
+// Compares fields by number and, for initializers and the dqlite encoding, by order.
 
 extension Compatibility {
     mutating func compareFields(_ locked: Message, _ now: Message) {
@@ -117,6 +117,18 @@ extension Compatibility {
         let label = field.modifier
         let native = field.native.map { Lock.properties($0).joined(separator: ", ") } ?? "protobuf only"
         return "`\(label)\(field.type) \(field.name)` (\(native))"
+    }
+
+    /// Reports the first field that has moved among the parameters of the message's public initializer.
+    mutating func compareInitializers(_ locked: Message, _ now: Message) {
+        guard !locked.isInternal else { return }
+        let released: [Int] = locked.storedFields.filter { !$0.isAdded }.map(\.number)
+        let fields: [Field] = now.storedFields.filter { released.contains($0.number) }
+        let kept: [Int] = released.filter(fields.map(\.number).contains)
+        guard let (field, _) = zip(fields, kept).first(where: { $0.number != $1 }) else { return }
+        self.breaksSource(
+            field.position,
+            "`\(field.name)` of \(now.name) has moved up, which reorders the parameters of its Swift initializer")
     }
 
     // MARK: The dqlite encoding

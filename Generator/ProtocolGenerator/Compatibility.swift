@@ -162,6 +162,7 @@ struct Compatibility {
             self.compareResponses(locked, now)
             self.compareFields(locked, now)
             self.compareNativeOrder(locked, now)
+            self.compareInitializers(locked, now)
             self.compareNewNativeFields(locked, now)
             self.compareReserved(
                 of: now.name, at: now.position, locked: (locked.reservedNumbers, locked.reservedNames),

@@ -104,7 +104,9 @@ struct ModelBuilder {
         if message.extensionRangeCount > 0 { self.fail(result.position, "extensions are not supported") }
         result.nativePosition = self.position(path + [7, Option.nativeMessage], or: path + [1])
         if let bytes = message.options[Option.nativeMessage] {
-            result.nativeOption = self.nativeMessage(bytes, at: result.nativePosition)
+            let option: NativeMessage = self.nativeMessage(bytes, at: result.nativePosition)
+            self.checkNumbers(of: option, named: result.fixedOptions, at: result.nativePosition)
+            result.nativeOption = option
         }
         if let bytes = message.options[Option.critical] {
             result.criticalFields = self.fieldRange(bytes, at: self.position(path + [7, Option.critical]))
@@ -240,6 +242,24 @@ struct ModelBuilder {
             self.fail(position, "a message can set only one of `request`, `response`, `raft`, and `command`")
         }
         return result
+    }
+
+    /// The lock records these options by name, and the generator reads them by number. If options.proto had other
+    /// numbers, the code would change although the lock does not.
+    private mutating func checkNumbers(of option: NativeMessage, named: [String: String], at position: SourcePosition) {
+        let values: [(name: String, value: String, unset: String)] = [
+            ("right", option.right.map { "\($0)".uppercased() } ?? "RIGHT_UNSPECIFIED", "RIGHT_UNSPECIFIED"),
+            ("needs_database", "\(option.needsDatabase)", "false"), ("writes", "\(option.writes)", "false"),
+            ("interruptible", "\(option.interruptible)", "false"),
+            ("response_revision", option.responseRevision.debugDescription, "\"\""),
+            ("database", option.database.debugDescription, "\"\""),
+        ]
+        for (name, value, unset) in values {
+            let written: String = named["native_message.\(name)"] ?? unset
+            guard written != value else { continue }
+            self.fail(
+                position, "the generator reads `\(name): \(written)` as \(value); restore the numbers in options.proto")
+        }
     }
 
     private mutating func fieldRange(_ bytes: [UInt8], at position: SourcePosition) -> ClosedRange<Int>? {
