@@ -22,8 +22,6 @@ struct EngineRestrictionTests {
             ("PRAGMA temp_store_directory = '/tmp'", "PRAGMA temp_store_directory is not allowed"),
             ("PRAGMA delete_database", "PRAGMA delete_database is not allowed"),
             ("PRAGMA hard_heap_limit = 1", "PRAGMA hard_heap_limit is not allowed"),
-            ("PRAGMA cache_size = 1000000000", "PRAGMA cache_size cannot be set"),
-            ("PRAGMA cache_size = many", "PRAGMA cache_size takes"),
             ("PRAGMA count_changes = 1", "PRAGMA count_changes cannot be set"),
             ("PRAGMA short_column_names = 0", "PRAGMA short_column_names cannot be set"),
             ("SELECT * FROM pragma_journal_mode('x'), (SELECT 1)", ""),
@@ -85,6 +83,7 @@ struct EngineRestrictionTests {
         }
         try session.exec("PRAGMA user_version = 7; PRAGMA application_id = 8; PRAGMA cache_size = -1000")
         #expect(try session.query("PRAGMA user_version").rows == [[.integer(7)]])
+        for size in ["100000", "-65537", "10000000000", "many"] { try session.exec("PRAGMA cache_size = \(size)") }
         #expect(try session.query("PRAGMA cache_size").rows == [[.integer(-1000)]])
         #expect(try session.query("SELECT name FROM pragma_table_info('sqlite_schema')").rows.count == 5)
         #expect(try session.query("PRAGMA page_size").rows == [[.integer(4096)]])

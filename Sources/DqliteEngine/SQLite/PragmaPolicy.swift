@@ -121,15 +121,9 @@ enum PragmaPolicy {
 
     private static func cacheSize(_ argument: String, maximum: Int) -> Decision {
         // A positive number is in pages of 4096 bytes, and a negative number is in KiB.
-        guard let size = Int32(argument) else {
-            return .rejected("PRAGMA cache_size takes a number of pages, or a negative number of KiB")
-        }
-        let bytes = size < 0 ? -Int(size) * 1024 : Int(size) * 4096
-        guard bytes <= maximum else {
-            return .rejected(
-                "PRAGMA cache_size cannot be set to \(bytes) bytes; the limit for a session is \(maximum) bytes")
-        }
-        return .setting
+        let bytes: Int? = Int32(argument).map { $0 < 0 ? -Int($0) * 1024 : Int($0) * 4096 }
+        // The size is only a hint, so a program need not fail if the node cannot follow it.
+        return (bytes ?? .max) <= maximum ? .setting : .fixed(result: nil)
     }
 
     private static func reason(_ name: String) -> (text: String, mayBeRead: Bool)? {
