@@ -249,7 +249,10 @@ final class Authorizer {
     }
 
     private static let noTemporaryObjects =
-        "TEMP objects need a session, because requests without one leave no state behind"
+        "TEMP objects need a session, because requests without one leave no state behind" + Authorizer.sessionAdvice
+
+    private static let sessionAdvice: String =
+        "; use withConnection in Swift, or set the option DQLITE_CLIENT_SESSION in C"
 
     private static func isSchemaTable(_ name: UnsafePointer<CChar>?) -> Bool {
         sqlite3_stricmp(name, "sqlite_master") == 0 || sqlite3_stricmp(name, "sqlite_temp_master") == 0
@@ -367,7 +370,8 @@ final class Authorizer {
         let operation = operation.map { String(cString: $0) } ?? ""
         if self.isStateless {
             let name = action == SQLITE_SAVEPOINT && operation == "BEGIN" ? "SAVEPOINT" : operation
-            return self.reject("\(name) needs a session, because requests without one run in autocommit mode")
+            return self.reject(
+                "\(name) needs a session, because requests without one run in autocommit mode" + Self.sessionAdvice)
         }
         if self.keepsTransaction, !self.isCompiling {
             return self.reject("after a REINDEX, a function cannot end the transaction or use its savepoints")
@@ -433,7 +437,8 @@ final class Authorizer {
 
     private func rejectSetting(_ name: String) -> Bool {
         self.reject(
-            "PRAGMA \(name) cannot be set without a session, because requests without one leave no state behind")
+            "PRAGMA \(name) cannot be set without a session, because requests without one leave no state behind"
+                + Self.sessionAdvice)
     }
 
     private func replacePragma(with sql: String?) -> Bool {
