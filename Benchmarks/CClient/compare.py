@@ -25,6 +25,14 @@ def run(*command: str | pathlib.Path, **environment: str) -> str:
     return subprocess.check_output(command, env=os.environ | environment, text=True)
 
 
+def build(folder: str, c: str, go: str) -> None:
+    """Builds the programs `c` and `go` in a folder."""
+    run(HERE / "../../scripts/install-c", folder)
+    run("cc", "-O2", "-pthread", f"-I{folder}/include", HERE / c, f"-L{folder}/lib", f"-Wl,-rpath,{folder}/lib",
+        "-ldqlite-client", "-o", f"{folder}/c")
+    run("go", "build", "-o", f"{folder}/go", HERE / go, GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+
+
 def compare(folder: str, address: str, rounds: int) -> None:
     rates: dict[str, list[float]] = {"c": [], "go": []}
     for index in range(1 + rounds):
@@ -43,16 +51,13 @@ def compare(folder: str, address: str, rounds: int) -> None:
 def main(dqlite: str, rounds: str = "15") -> None:
     with local_nodes(dqlite) as (node,):
         folder = str(node.folder.parent)
-        run(HERE / "../../scripts/install-c", folder)
-        run("cc", "-O2", f"-I{folder}/include", HERE / "selects.c", f"-L{folder}/lib", f"-Wl,-rpath,{folder}/lib",
-            "-ldqlite-client", "-o", f"{folder}/c")
-        run("go", "build", "-o", f"{folder}/go", HERE / "go/selects.go",
-            GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+        build(folder, "selects.c", "go/selects.go")
         node.start("--log-level", "error")
         run(dqlite, "sql", "--members", node.address, "benchmark", SCHEMA)
         compare(folder, node.address, int(rounds))
 
 
-if len(sys.argv) not in (2, 3):
-    sys.exit(__doc__)
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    if len(sys.argv) not in (2, 3):
+        sys.exit(__doc__)
+    main(*sys.argv[1:])

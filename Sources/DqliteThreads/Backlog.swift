@@ -3,6 +3,9 @@
 /// The queue always serves its oldest call. It is overloaded when a call gets its turn too late to finish, and the
 /// queue has not become shorter during that wait. Calls then wait only briefly, until the excess ends.
 ///
+/// Some callers do not state their timeout, and just hang up. Turns count as late if the oldest call does that in most
+/// of them.
+///
 /// Times are seconds since any fixed moment.
 package struct Backlog: Sendable {
     /// A call in the queue.
@@ -33,6 +36,9 @@ package struct Backlog: Sendable {
     private var lastTurn = -Double.infinity
     /// The longest time without a turn that the oldest call has seen.
     private var pause = (length: 0.0, end: -Double.infinity)
+    /// Rises with each turn in which the oldest call was abandoned, and falls with each other turn.
+    private var abandonedTurns: Int = 0
+    private var isTurnAbandoned: Bool = false
     private var overload: Overload?
     private var nextSearch = -Double.infinity
 
@@ -47,12 +53,17 @@ package struct Backlog: Sendable {
         Place(arrival: now, timeout: timeout, earlierTurns: self.turns)
     }
 
+    /// Records that a caller has hung up whose call has the turn, or is the next one.
+    package mutating func oldestWasAbandoned() { self.isTurnAbandoned = true }
+
     /// Records that a call gets its turn while others remain. Returns `true` if the queue should now pass those to
     /// ``refuses(_:at:)``, except for the newest one, so that the next turn is not left unused.
     package mutating func served(_ place: Place, before others: Int, at now: Double) -> Bool {
         let pause = now - max(self.lastTurn, place.arrival)
         if pause > self.pause.length || self.pause.end <= place.arrival { self.pause = (pause, now) }
         if self.overload?.lasts(at: now) == false { self.overload = nil }
+        let step: Int = exchange(&self.isTurnAbandoned, with: false) ? 1 : -1
+        self.abandonedTurns = min(max(self.abandonedTurns + step, 0), Self.sample)
         if self.showsOverload(place, before: others, at: now) {
             // The calls of one kind have used different parts of their timeout before they arrive.
             let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
@@ -70,7 +81,7 @@ package struct Backlog: Sendable {
         let pace = (wait - self.pause.length) / Double(turns)
         // A call without enough time ends its turn at its deadline, so the turns become just as short as that time.
         let isLate = place.timeout - wait < max(place.timeout / 16, 1.25 * self.width * pace)
-        return isLate && Double(others) * pace > 0.9 * wait
+        return (isLate || self.abandonedTurns == Self.sample) && Double(others) * pace > 0.9 * wait
     }
 
     /// Returns `true` if a waiting call has to fail now.

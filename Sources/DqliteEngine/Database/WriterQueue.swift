@@ -74,6 +74,13 @@ struct WriterQueue {
         self.holder?.owner == owner || (0..<self.waiters.count).contains { self.waiters[$0].owner == owner }
     }
 
+    /// Records that a client has stopped a request that has no timeout. Call this before its session leaves the queue.
+    mutating func noteHangUp(of owner: Owner) {
+        // Other waiters are only less patient than those ahead of them, and waste no turn.
+        guard self.waiters.count > 0, self.holder?.owner == owner || self.waiters[0].owner == owner else { return }
+        self.backlog.oldestWasAbandoned()
+    }
+
     /// Releases the lock or stops waiting for it. Does nothing if the session neither holds the lock nor waits for it.
     ///
     /// - Returns: The session that now holds the lock, or `nil` if the lock was not passed on.

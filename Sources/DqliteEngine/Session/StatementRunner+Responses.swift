@@ -1,5 +1,6 @@
 internal import CDqliteSQLite
 internal import DqliteProtocol
+internal import Synchronization
 
 /// Takes a response from the end of its statements to the sink.
 extension StatementRunner {
@@ -10,6 +11,7 @@ extension StatementRunner {
     func settle(_ result: Execution.Response) -> SliceEnd {
         let execution = self.running
         let reason = self.stopFlag.take()
+        if reason == .closing || reason == .interrupted, execution.context.timeout == nil { self.noteHangUp() }
         var response = result.isError ? self.abandonRequest(result, stoppedBy: reason) : result
         self.noteCommits()
         // This is a part of the receipt.
@@ -33,6 +35,9 @@ extension StatementRunner {
         self.checkOverlay()
         return self.release(response)
     }
+
+    /// Tells the queue of writers that the client has given up, possibly at a deadline that the node does not know.
+    func noteHangUp() { self.database.state.withLock { $0.queue.noteHangUp(of: self.number) } }
 
     /// Undoes what a request that has failed cannot keep.
     ///

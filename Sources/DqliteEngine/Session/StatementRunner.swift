@@ -233,6 +233,7 @@ final class StatementRunner: @unchecked Sendable {
         let isIdle = self.execution.take() == nil
         self.registry.removeAll()
         self.overlay?.connection.rollBack()
+        self.noteHangUp()
         self.database.releaseWriteLock(self.number)
         self.holdsWriteLock = false
         // Do not return the reader for other sessions, because a statement may still be active on it.
