@@ -122,6 +122,22 @@ def distant_link(stage: Stage) -> None:
 
 
 @scenario
+def slow_upload(stage: Stage) -> None:
+    clients = stage.start()
+    stage.link.rate = 200_000
+    clients.call("execute", f"INSERT INTO t VALUES ('{'a' * 900_000}')", "ok - 1")
+    clients.call("query", "SELECT sum(length(x)) || '' FROM t", "ok - 900000")
+
+
+@scenario
+def slow_download(stage: Stage) -> None:
+    clients = stage.start()
+    stage.link.rate = 2_500_000
+    # The row is too large for the buffers of the node's socket.
+    clients.call("transaction", "SELECT printf('%.*c', 14000000, 'a')", "ok - a{14000000}")
+
+
+@scenario
 def lost_response(stage: Stage) -> None:
     clients = stage.start()
     stage.link.drops_responses = True

@@ -30,6 +30,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var caller: Caller?
     private var sessions: SlotSessions<ResultSink>?
     private var silence = SilenceWatch()
+    private var arrival: ArrivalWatch = ArrivalWatch()
     private var timer: (deadline: NIODeadline, task: Scheduled<Void>)?
     /// The last response that was ready immediately. The next one reuses its memory.
     private var response = ByteBuffer()
@@ -84,6 +85,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         self.silence.noteSignOfLife()
         self.received.receive(self.unwrapInboundIn(data))
         self.proceed(context: context)
+        if context.channel.isWritable, let id = self.arrival.received(self.received, now: context.eventLoop.now) {
+            self.write(Response(requestID: id, more: true, body: nil))
+        }
         guard self.context != nil, !self.updateMemory() else { return }
         self.write(EngineError.tooManyRequestBytes.response, requestID: 0)
         self.close()
@@ -396,13 +400,17 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     }
 
     private func write(_ response: Response.AnyBody, requestID: UInt64) {
-        guard let context = self.context else { return }
-        var buffer = context.channel.allocator.buffer(capacity: 64)
         var envelope = Response(requestID: requestID, anyBody: self.node.namingLeader(in: response))
         switch response {
         case .server, .database: envelope.appliedIndex = self.node.cluster.appliedIndex.rawValue
         default: break
         }
+        self.write(envelope)
+    }
+
+    private func write(_ envelope: Response) {
+        guard let context = self.context else { return }
+        var buffer = context.channel.allocator.buffer(capacity: 64)
         buffer.writeEnvelope(envelope)
         context.write(self.wrapOutboundOut(buffer), promise: nil)
         self.needsFlush = true
@@ -455,10 +463,11 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     private func checkSilence() {
         self.silence.isScheduled = false
+        if let channel = self.context?.channel, !channel.isWritable { self.silence.note(unread: channel.unreadBytes) }
         guard self.silence.check(), let context = self.context,
             self.silence.sessions.contains(where: { self.sessions?[.session($0)]?.session.wantsWriteLock == true })
         else { return self.scheduleSilenceCheck() }
-        if context.channel.isWritable, context.channel.hasUnreadBytes {
+        if context.channel.isWritable, context.channel.unreadBytes > 0 {
             self.silence.noteSignOfLife()
             return self.scheduleSilenceCheck()
         }

@@ -21,6 +21,7 @@ struct SilenceWatch {
     /// The sessions whose last request has promised heartbeats.
     private(set) var sessions: Set<UInt64> = []
     private var checks = 0
+    private var unread: Int = 0
     /// Whether a check is scheduled.
     var isScheduled = false
 
@@ -35,6 +36,11 @@ struct SilenceWatch {
 
     mutating func noteSignOfLife() { self.checks = 0 }
 
+    /// Records how many bytes wait in the socket. The node reads none while a slow link takes a large response.
+    mutating func note(unread: Int) {
+        if exchange(&self.unread, with: unread) < unread { self.noteSignOfLife() }
+    }
+
     /// Returns `true` if the client is silent.
     mutating func check() -> Bool {
         self.checks += 1
@@ -43,10 +49,11 @@ struct SilenceWatch {
 }
 
 extension Channel {
-    /// Whether bytes wait in the socket. An event loop reads none while tasks keep arriving, but its timers still fire.
-    var hasUnreadBytes: Bool {
-        var byte: UInt8 = 0
+    /// The number of bytes that wait in the socket, up to 64 KiB. An event loop reads none while tasks keep arriving,
+    /// but its timers still fire.
+    var unreadBytes: Int {
+        var bytes: [UInt8] = [UInt8](repeating: 0, count: 64 << 10)
         // NIO's sockets do not block.
-        return self.withDescriptor { recv($0, &byte, 1, CInt(MSG_PEEK)) > 0 } ?? false
+        return self.withDescriptor { max(0, recv($0, &bytes, 64 << 10, CInt(MSG_PEEK))) } ?? 0
     }
 }
