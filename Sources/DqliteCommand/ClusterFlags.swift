@@ -97,7 +97,7 @@ struct ClusterFlags<Members: MembersOption>: ParsableArguments {
         logger.logLevel = .notice
         var configuration = DqliteClientConfiguration(seeds: self.members.flatMap(\.list), database: database)
         let connection = try self.connection()
-        (configuration.connection, configuration.findsForwardedLeader) = (connection, true)
+        configuration.connection = connection
         do {
             return try await DqliteClient.withClient(configuration: configuration, logger: logger) {
                 try await body($0)

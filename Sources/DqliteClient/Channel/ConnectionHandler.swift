@@ -23,7 +23,7 @@ final class ConnectionHandler: ChannelInboundHandler {
     private var isFlushScheduled = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
-    let appliedIndex = AppliedIndex()
+    let arrivals: Arrivals = Arrivals()
     /// Learns the commit index of each response before the waiting task gets the response.
     var floor: ReadFloor?
 
@@ -74,8 +74,10 @@ final class ConnectionHandler: ChannelInboundHandler {
             }
             self.inbound.writeBuffer(&bytes)
         }
-        self.machine.received(&self.inbound, now: self.now, actions: &self.actions)
-        self.appliedIndex.value.store(self.machine.appliedIndex, ordering: .relaxed)
+        let now: NIODeadline = self.now
+        self.machine.received(&self.inbound, now: now, actions: &self.actions)
+        self.arrivals.time.store(now.uptimeNanoseconds, ordering: .relaxed)
+        self.arrivals.appliedIndex.store(self.machine.appliedIndex, ordering: .relaxed)
         self.floor?.raise(to: self.machine.commitIndex)
         self.perform()
     }

@@ -181,6 +181,9 @@ extension DqliteError {
             reason: behindResult
                 ? "the request waited for an earlier result on this connection that was not read completely; collect() "
                     + "the rows first, or use openSession()"
-                : wasSent ? "the node did not respond in time" : "the request was not sent in time")
+                : (wasSent ? "the node did not respond in time" : "the request was not sent in time") + Self.callLimit)
     }
+
+    /// Ends the reason of each error that a call gets at its deadline.
+    static var callLimit: String { "; the limit is the call's timeout, by default callTimeout" }
 }

@@ -47,6 +47,8 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     private var held: [OutgoingRequest] = []
     private var closeReason: DqliteError?
     private var hasReceivedFiles = false
+    /// When a large request or response was last on its way. A cancellation and its response wait behind those.
+    private var lastTransfer: NIODeadline = .distantPast
     // This ID is always odd, because the program's requests have even IDs.
     private var nextControlID: UInt64 = 1
     private(set) var nextDeadline: NIODeadline?
@@ -209,7 +211,10 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
     mutating func received(_ buffer: inout ByteBuffer, now: NIODeadline, actions: inout [ConnectionAction]) {
         while self.closeReason == nil {
             do {
-                guard let bytes = try self.decoder.decode(buffer: &buffer) else { return }
+                guard let bytes = try self.decoder.decode(buffer: &buffer) else {
+                    if buffer.readableBytes > 0 { self.lastTransfer = now }
+                    return
+                }
                 try self.received(ResponseEnvelope(bytes), now: now, actions: &actions)
             } catch {
                 self.closed(.protocolViolation("\(error)", underlying: error), actions: &actions)
@@ -257,6 +262,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             // A newer version of the protocol may send additional responses. This client handles only the last one.
             break
         case nil:
+            self.lastTransfer = now
             guard !envelope.header.more else { return }
             self.closed(.protocolViolation("received a response of an unknown kind"), actions: &actions)
         case .failure:
@@ -341,9 +347,12 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         }
         for request in self.held { self.noteDeadline(request.deadline) }
         for (id, request) in self.pending {
-            if let drainDeadline = request.drainDeadline, drainDeadline <= now {
+            let drainDeadline = request.drainDeadline.map { max($0, self.lastTransfer + self.limits.interruptTimeout) }
+            if let drainDeadline, drainDeadline <= now {
                 self.closed(
-                    DqliteError(.connectionClosed, reason: "the node did not respond to a canceled request"),
+                    DqliteError(
+                        .connectionClosed,
+                        reason: "the node did not respond to a canceled request within interruptTimeout"),
                     actions: &actions)
                 return
             }
@@ -352,7 +361,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
             } else {
                 self.noteDeadline(request.deadline)
                 self.noteDeadline(request.outcomeDeadline)
-                self.noteDeadline(request.drainDeadline)
+                self.noteDeadline(drainDeadline)
             }
         }
         for id in expired.sorted() {

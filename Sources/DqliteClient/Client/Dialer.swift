@@ -3,13 +3,15 @@ package import DqliteMembership
 import DqliteProtocol
 import Logging
 package import NIOCore
+import Synchronization
 
 /// Returns a transport to the node at an address, or `nil` if it does not run in this process.
 package typealias LocalDial = @Sendable (DqliteAddress, ConnectionLimits, any EventLoop) -> (any LinkTransport)?
 
 /// Connects to nodes.
 struct Dialer: Sendable {
-    private(set) var configuration: DqliteConnectionConfiguration
+    private var configured: DqliteConnectionConfiguration
+    let roundTrip: RoundTrip = RoundTrip()
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
     /// The event loop of the client's timers, and of its sockets with the protobuf encoding.
@@ -34,47 +36,70 @@ struct Dialer: Sendable {
         self.floor = floor
         self.localNode = localNode
         self.open = open
-        self.probedDatabase = configuration.findsForwardedLeader ? configuration.database : nil
-        self.configuration = configuration.connectionConfiguration
+        // A member reaches the others at their own addresses, and must recognize itself by its address.
+        let isProbing: Bool = configuration.connection.encoding == .protobuf && localNode == nil
+        self.probedDatabase = isProbing ? configuration.database : nil
+        self.configured = configuration.connectionConfiguration
         self.maximumIdleConnections = configuration.maximumIdleConnections
         self.eventLoopGroup = eventLoopGroup
         self.executor = EventLoopTaskExecutor(eventLoopGroup.next())
         self.logger = logger.escaping
     }
 
+    /// The configuration of new connections.
+    var configuration: DqliteConnectionConfiguration {
+        var configuration: DqliteConnectionConfiguration = self.configured
+        configuration.connectTimeout = self.roundTrip.stretching(configuration.connectTimeout)
+        return configuration
+    }
+
     /// Whether a node may run in this process.
     var hasLocalNode: Bool { self.localNode != nil }
 
-    func connect(to address: DqliteAddress) async throws(DqliteError) -> ConnectionLink {
-        if self.configuration.encoding == .protobuf,
-            let transport = self.localNode?(address, ConnectionLimits(self.configuration), self.eventLoopGroup.next())
+    func connect(to address: DqliteAddress, timeout: Duration? = nil) async throws(DqliteError) -> ConnectionLink {
+        var configuration: DqliteConnectionConfiguration = self.configuration
+        if let timeout { configuration.connectTimeout = timeout }
+        if configuration.encoding == .protobuf,
+            let transport = self.localNode?(address, ConnectionLimits(configuration), self.eventLoopGroup.next())
         {
             return ConnectionLink(transport: transport, encoding: .protobuf, telemetry: self.telemetry)
         }
         if let open { return try await open(address) }
         // With the dqlite encoding, each concurrent call has a socket of its own.
-        let group = self.configuration.encoding == .protobuf ? self.executor.loop : self.eventLoopGroup
+        let group = configuration.encoding == .protobuf ? self.executor.loop : self.eventLoopGroup
         return try await ConnectionLink.connect(
-            to: address, configuration: self.configuration, eventLoopGroup: group, logger: self.logger,
+            to: address, configuration: configuration, eventLoopGroup: group, logger: self.logger,
             telemetry: self.telemetry, floor: self.floor)
     }
 
     /// The same dialer for a node that need not be the leader. Each read sets its own maximum lag.
     var forAnyNode: Dialer {
         var dialer = self
-        dialer.configuration.readConsistency = .stale(maximumLag: .seconds(1))
+        dialer.configured.readConsistency = .stale(maximumLag: .seconds(1))
         return dialer
     }
 
-    /// Asks the node at an address for the address of the leader. Returns `nil` if the node does not know the leader.
+    /// Asks a node for the address that the leader advertises. Returns `nil` if the node does not know the leader.
+    func leader(on link: ConnectionLink, timeout: Duration) async throws(DqliteError) -> DqliteAddress? {
+        let requester = Requester(link: link, configuration: self.configuration, sessionID: 0)
+        let start: NIODeadline = link.now
+        let response = try await requester.call(LeaderRequest(), deadline: start + TimeAmount(clamping: timeout))
+        let leader: DqliteAddress? = DqliteAddress(response.address)
+        link.lastAnswer.withLock { $0 = (leader, link.now - start) }
+        return leader
+    }
+
+    /// Asks the node at an address where this client can find the leader. If the node is the leader, returns `address`,
+    /// which may be a forwarded port.
     func leader(
         on link: ConnectionLink, to address: DqliteAddress, timeout: Duration
     ) async throws(DqliteError) -> DqliteAddress? {
-        let requester = Requester(link: link, configuration: self.configuration, sessionID: 0)
-        let response = try await requester.call(LeaderRequest(), deadline: link.now + TimeAmount(clamping: timeout))
-        let leader = DqliteAddress(response.address)
+        let leader: DqliteAddress? = try await self.leader(on: link, timeout: timeout)
         guard let database = self.probedDatabase, leader != nil, leader != address else { return leader }
-        let session = Requester(link: link, configuration: self.configuration, sessionID: link.makeSession())
+        var configuration: DqliteConnectionConfiguration = self.configuration
+        // For stale reads, every node would open the database.
+        configuration.readConsistency = nil
+        let session = Requester(link: link, configuration: configuration, sessionID: link.makeSession())
         // Only the leader opens a database, so after an error, the address that the node has named counts.
         let opened = try? await session.call(
             OpenRequest(name: database), deadline: link.now + TimeAmount(clamping: timeout))

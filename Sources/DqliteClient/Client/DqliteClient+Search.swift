@@ -2,6 +2,7 @@ import DqliteTransport
 import Logging
 import NIOCore
 public import ServiceLifecycle
+import Synchronization
 
 extension DqliteClient: Service {
     /// Finds the leader when a call needs it, and monitors the leader. Calls depend on this function, so keep it
@@ -44,6 +45,7 @@ extension DqliteClient: Service {
             await self.board.waitForDemand(atMost: hadLeader ? self.configuration.refreshInterval : nil)
             if Task.isCancelled { return }
             guard let (address, link) = await self.search() else { return }
+            self.dialer.roundTrip.reset(to: link.lastAnswer.withLock { $0.time })
             do throws(DqliteError) {
                 let leader = try await MemberConnection(
                     on: link, address: address, database: self.configuration.database, dialer: self.dialer)
@@ -76,6 +78,7 @@ extension DqliteClient: Service {
         var search = LeaderSearch<ConnectionLink>(
             addresses: self.board.addresses(seeds: self.configuration.seeds),
             pollInterval: self.configuration.pollInterval, policy: self.configuration.retry)
+        let (first, longest) = (self.dialer.configuration.connectTimeout, self.configuration.connection.connectTimeout)
         return await withTaskGroup(of: Finding.self) { group in
             if self.store != nil {
                 group.addTask { .stored(await self.storedAddresses()) }
@@ -86,9 +89,11 @@ extension DqliteClient: Service {
                 for action in actions {
                     switch action {
                     case .connect(let address):
-                        group.addTask { .event(await self.connect(to: address), from: address) }
+                        let timeout: Duration = search.timeout(for: address, first: first, longest: longest)
+                        group.addTask { await self.probe(address, on: nil, timeout: timeout) }
                     case .ask(let address, let link):
-                        group.addTask { .event(await self.ask(link, at: address), from: address) }
+                        let timeout: Duration = search.timeout(for: address, first: first, longest: longest)
+                        group.addTask { await self.probe(address, on: link, timeout: timeout) }
                     case .wait(let address, let duration, let number):
                         group.addTask {
                             await self.board.eventLoop.wait(for: duration)
@@ -125,20 +130,21 @@ extension DqliteClient: Service {
         }
     }
 
-    private func connect(to address: DqliteAddress) async -> LeaderSearch<ConnectionLink>.Event {
+    /// Asks a node for the leader, or connects to it if `link` is `nil`.
+    private func probe(_ address: DqliteAddress, on link: ConnectionLink?, timeout: Duration) async -> Finding {
+        let deadline: NIODeadline = self.now + TimeAmount(clamping: timeout)
         do throws(DqliteError) {
-            return .connected(try await self.dialer.connect(to: address))
+            guard let link else {
+                return .event(.connected(try await self.dialer.connect(to: address, timeout: timeout)), from: address)
+            }
+            let leader: DqliteAddress? = try await self.dialer.leader(on: link, to: address, timeout: timeout)
+            return .event(.responded(leader), from: address)
         } catch {
-            return .failed(error)
-        }
-    }
-
-    private func ask(_ link: ConnectionLink, at address: DqliteAddress) async -> LeaderSearch<ConnectionLink>.Event {
-        do throws(DqliteError) {
-            let timeout = self.configuration.probeTimeout
-            return .responded(try await self.dialer.leader(on: link, to: address, timeout: timeout))
-        } catch {
-            return .failed(error)
+            guard self.now >= deadline else { return .event(.failed(error), from: address) }
+            let reason: String =
+                "\(address) did not respond within \(timeout); the limit grows from probeTimeout to connectTimeout"
+            let late = DqliteError(error.code, reason: reason, underlyingError: error.underlyingError)
+            return .event(.timedOut(late), from: address)
         }
     }
 
@@ -149,8 +155,10 @@ extension DqliteClient: Service {
         while !Task.isCancelled {
             if self.now >= nextRefresh {
                 nextRefresh = self.now + TimeAmount(clamping: self.configuration.refreshInterval)
+                let (start, timeout) = (self.now, self.dialer.configuration.connectTimeout)
                 // After an error, the known members stay until the next refresh.
-                if let servers = try? await leader.servers(timeout: self.configuration.probeTimeout), !servers.isEmpty {
+                if let servers = try? await leader.servers(timeout: timeout), !servers.isEmpty {
+                    self.dialer.roundTrip.note(self.now - start)
                     self.board.set(servers)
                     members.yield(servers)
                 }
@@ -191,32 +199,37 @@ extension DqliteClient: Service {
 
     /// Returns whether a node is the leader. If it does not respond, closes its connections and returns `nil`.
     private func check(_ leader: MemberConnection) async -> Bool? {
+        let timeout: Duration = self.dialer.roundTrip.stretching(self.configuration.livenessTimeout)
         do throws(DqliteError) {
-            return try await self.isLeading(leader)
+            return try await self.isLeading(leader, timeout: timeout)
         } catch {
             if Task.isCancelled { return nil }
+            if error.code == .deadlineExceeded, leader.timeUntilSilent(for: timeout) != nil { return true }
             // Open results can use up the requests of a connection.
             if error.reaction(of: .call) == .retry { return true }
             self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
             self.board.note(error)
             leader.close(
                 DqliteError(
-                    .connectionClosed, reason: "the leader did not respond to a liveness check", underlyingError: error
-                ))
+                    .connectionClosed, reason: "the leader did not respond to a liveness check within livenessTimeout",
+                    underlyingError: error))
             return nil
         }
     }
 
     /// Asks a node whether it is the leader. A node that is only slow gets up to ten times the usual time, as long as
     /// the other members follow it. Closing its connections would only roll back healthy transactions.
-    private func isLeading(_ leader: MemberConnection) async throws(DqliteError) -> Bool {
-        let timeout = self.configuration.livenessTimeout
+    private func isLeading(_ leader: MemberConnection, timeout: Duration) async throws(DqliteError) -> Bool {
         let result = await withTaskGroup(of: Result<Bool, DqliteError>.self) { group in
             let limit = min(timeout, .seconds(86_400)) * 10
             group.addTask { await .of { () throws(DqliteError) in try await leader.isLeading(timeout: limit) } }
             group.addTask {
                 await self.board.eventLoop.wait(for: timeout)
-                while !Task.isCancelled, await self.isFollowed(leader.address) {
+                // On a slow link, the check waits behind a large request or response (rule 73).
+                while !Task.isCancelled, let rest = leader.timeUntilSilent(for: timeout) {
+                    await self.board.eventLoop.wait(for: rest)
+                }
+                while !Task.isCancelled, await self.isFollowed(leader.advertisedAddress) {
                     await self.board.eventLoop.wait(for: self.configuration.pollInterval * 2)
                 }
                 return .failure(DqliteError(.deadlineExceeded, reason: "the leader did not respond in time"))
@@ -235,8 +248,9 @@ extension DqliteClient: Service {
                     // A member that cannot be reached has no say.
                     guard let link = try? await self.dialer.connect(to: address) else { return nil }
                     defer { link.close(DqliteError(.connectionClosed)) }
-                    guard case .responded(let named) = await self.ask(link, at: address) else { return nil }
-                    return named == leader
+                    let timeout: Duration = self.dialer.configuration.connectTimeout
+                    // Nor has one that does not respond.
+                    return try? await self.dialer.leader(on: link, timeout: timeout) == leader
                 }
             }
             defer { group.cancelAll() }

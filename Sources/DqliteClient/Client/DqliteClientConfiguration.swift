@@ -17,20 +17,22 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     public var seeds: [DqliteAddress]
     /// The name of the database. The first committed write creates the database.
     public var database: String
-    /// The configuration of the connections. The client ignores the `callTimeout` and `connectTimeout` in it, and uses
-    /// ``callTimeout`` and ``probeTimeout`` instead.
+    /// The configuration of the connections. The client ignores the `callTimeout` in it, and uses ``callTimeout``
+    /// instead. Its `connectTimeout` limits how far ``probeTimeout`` grows.
     public var connection = DqliteConnectionConfiguration()
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
     /// The time limit for connecting to a node, and for asking it for the leader. The client asks all nodes
-    /// concurrently, so a node that does not respond does not delay the search.
+    /// concurrently, so a node that does not respond does not delay the search. Each time that a node exceeds the
+    /// limit, it gets twice as long, up to the `connectTimeout` of ``connection``.
     public var probeTimeout: Duration = .milliseconds(500)
     /// The interval at which the client asks the nodes for the leader while there is none. Each interval is shortened
     /// by up to half at random.
     public var pollInterval: Duration = .milliseconds(50)
     /// The interval at which the client checks whether the leader still responds while requests are in flight, and the
     /// time limit for each check. If a check fails, the client closes its connections to the leader. While the other
-    /// voters still follow the leader, a check may take ten times as long.
+    /// voters still follow the leader, a check may take ten times as long. It never fails while bytes arrive, and gets
+    /// at least four round trips.
     public var livenessTimeout: Duration = .seconds(1)
     /// The interval at which the client asks the leader for the members of the cluster. While it has no leader, it
     /// reads its store again at this interval.
@@ -43,9 +45,6 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// The member that runs local reads and live queries, for example the nearest one. By default, the client picks a
     /// follower at random. The leader runs them while that member cannot.
     public var preferredReader: DqliteAddress?
-    /// Whether the client recognizes the leader at an address that the leader does not advertise, such as a forwarded
-    /// port. This takes another request to each follower, and requires the protobuf encoding.
-    package var findsForwardedLeader = false
 
     /// Creates a configuration with the default values.
     ///

@@ -81,7 +81,7 @@ final class LeaderBoard: Sendable {
         return DqliteError(
             .noLeader,
             reason: isRunning
-                ? "no leader was found in time, which needs a majority of the voters"
+                ? "no leader was found in time, which needs a majority of the voters" + DqliteError.callLimit
                 : "the client is not running; call run()",
             underlyingError: lastError)
     }
@@ -127,7 +127,7 @@ final class LeaderBoard: Sendable {
 
     /// The members with a copy of the data, except for the current leader.
     var followers: [DqliteAddress] {
-        self.state.withLock { state in state.replicas.filter { $0 != state.leader?.address } }
+        self.state.withLock { state in state.replicas.filter { $0 != state.leader?.advertisedAddress } }
     }
 
     func set(members: [DqliteAddress]) { self.state.withLock { $0.members = members } }

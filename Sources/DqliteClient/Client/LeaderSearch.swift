@@ -26,6 +26,8 @@ struct LeaderSearch<Link: Sendable>: Sendable {
         /// The address of the leader, or `nil` if the node does not know it.
         case responded(DqliteAddress?)
         case failed(DqliteError)
+        /// A failure at the time limit of the action.
+        case timedOut(DqliteError)
         case waited(UInt64)
     }
 
@@ -38,6 +40,7 @@ struct LeaderSearch<Link: Sendable>: Sendable {
     private struct Probe {
         var state: State
         var backoff: Backoff
+        var timeouts: Int = 0
     }
 
     /// The largest number of addresses that the search uses. Without a limit, nodes could add any number of invalid
@@ -66,12 +69,20 @@ struct LeaderSearch<Link: Sendable>: Sendable {
     /// Starts the search at all addresses.
     mutating func begin() -> [Action] { self.addresses.compactMap { self.add($0) } }
 
+    /// Returns the time limit for an action. It doubles with each timeout, because the node may only be far away.
+    func timeout(for address: Address, first: Duration, longest: Duration) -> Duration {
+        (0..<min(self.probes[address]?.timeouts ?? 0, 32)).reduce(first) { limit, _ in
+            max(limit, min(limit, longest / 2) * 2)
+        }
+    }
+
     mutating func received(_ event: Event, from address: Address) -> [Action] {
         guard var probe = self.probes[address] else {
             if case .connected(let link) = event { return [.close(link)] }
             return []
         }
         var actions: [Action] = []
+        if case .timedOut = event { probe.timeouts += 1 }
         switch (event, probe.state) {
         case (.connected(let link), .connecting):
             probe.state = .asking(link)
@@ -85,10 +96,10 @@ struct LeaderSearch<Link: Sendable>: Sendable {
             let pause = Backoff.jittered(self.pollInterval, using: &self.random)
             actions = [self.wait(address, pause, link, &probe)]
             if let leader, let action = self.follow(leader) { actions.append(action) }
-        case (.failed(let error), .asking(let link)):
+        case (.failed(let error), .asking(let link)), (.timedOut(let error), .asking(let link)):
             self.lastError = error
             actions = [.close(link), self.wait(address, probe.backoff.next(using: &self.random), nil, &probe)]
-        case (.failed(let error), .connecting):
+        case (.failed(let error), .connecting), (.timedOut(let error), .connecting):
             self.lastError = error
             actions = [self.wait(address, probe.backoff.next(using: &self.random), nil, &probe)]
         case (.waited(let number), .waiting(let link?, let expected)) where number == expected:

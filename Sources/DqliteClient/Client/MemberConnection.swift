@@ -77,6 +77,8 @@ final class MemberConnection: Sendable {
     }
 
     let address: DqliteAddress
+    /// The address by which the cluster knows the member. It differs from ``address`` behind a forwarded port.
+    let advertisedAddress: DqliteAddress
     /// The member's versions of the definitions that are newer in this process, or `nil` if nobody has asked yet.
     let olderDefinitions = Mutex<[String: UInt64]?>(nil)
     private let dialer: Dialer
@@ -90,6 +92,7 @@ final class MemberConnection: Sendable {
         on link: ConnectionLink, address: DqliteAddress, database: String, dialer: Dialer
     ) async throws(DqliteError) {
         self.address = address
+        self.advertisedAddress = link.lastAnswer.withLock { $0.leader } ?? address
         self.dialer = dialer
         self.limits = CallLimits(for: link, dialer.configuration)
         self.first = try await DqliteConnection.open(
@@ -248,13 +251,16 @@ final class MemberConnection: Sendable {
     /// - Throws: ``DqliteError`` if the node does not respond in time.
     func isLeading(timeout: Duration) async throws(DqliteError) -> Bool {
         guard self.first.link.encoding == .dqlite else {
-            return try await self.dialer.leader(on: self.first.link, to: self.address, timeout: timeout) == self.address
+            return try await self.dialer.leader(on: self.first.link, timeout: timeout) == self.advertisedAddress
         }
         // On an existing connection, the request would wait for the requests in flight.
         let link = try await self.dialer.connect(to: self.address)
         defer { link.close(DqliteError(.connectionClosed)) }
-        return try await self.dialer.leader(on: link, to: self.address, timeout: timeout) == self.address
+        return try await self.dialer.leader(on: link, timeout: timeout) == self.advertisedAddress
     }
+
+    /// See ``ConnectionLink/timeUntilSilent(for:)``.
+    func timeUntilSilent(for limit: Duration) -> Duration? { self.first.link.timeUntilSilent(for: limit) }
 
     /// Asks for a recent log index, without which the outcome of the next write could stay unknown.
     func refreshAppliedIndex() {

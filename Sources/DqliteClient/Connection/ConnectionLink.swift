@@ -26,6 +26,8 @@ final class ConnectionLink: Sendable {
     let readsRevisions = Mutex<Bool?>(nil)
     /// Whether the node has rejected a ``FormerClusterRequest`` as unknown.
     let needsClusterRequest = Atomic(false)
+    /// The leader that the node has last named, and how long that response took.
+    let lastAnswer: Mutex<(leader: DqliteAddress?, time: TimeAmount)> = Mutex((nil, .zero))
 
     init(transport: any LinkTransport, encoding: WireEncoding, telemetry: Telemetry? = nil, floor: ReadFloor? = nil) {
         self.telemetry = telemetry
@@ -51,6 +53,14 @@ final class ConnectionLink: Sendable {
 
     /// The event loop's time.
     var now: NIODeadline { self.transport.eventLoop.now }
+
+    /// Returns how much longer the node has to send nothing until it has been silent for `limit`, or `nil` if it has
+    /// been. The dqlite encoding reads only on demand, so its bytes may be old, and do not count.
+    func timeUntilSilent(for limit: Duration) -> Duration? {
+        guard self.encoding == .protobuf, let arrival = self.transport.lastArrival else { return nil }
+        let silence: Duration = .nanoseconds((self.now - arrival).nanoseconds)
+        return silence < limit ? limit - silence : nil
+    }
 
     /// Returns a new request ID. It is even, because the state machine uses the odd ones.
     func makeRequestID() -> UInt64 { self.lastRequestID.wrappingAdd(2, ordering: .relaxed).newValue }

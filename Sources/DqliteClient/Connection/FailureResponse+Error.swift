@@ -52,7 +52,7 @@ extension DqliteError {
             failure.awaitedWriteLock
             ? .writeLockIsHeld.with(outcome: self.outcome)
             : DqliteError(
-                .deadlineExceeded, outcome: self.outcome, reason: "the node did not finish in time",
+                .deadlineExceeded, outcome: self.outcome, reason: "the node did not finish in time" + Self.callLimit,
                 server: self.server)
     }
 
@@ -65,7 +65,7 @@ extension DqliteError {
 
     /// The error of a write that has waited for other writes until its deadline.
     static var writeLockIsHeld: DqliteError {
-        let message = "database is locked: other sessions were writing until the call timed out"
+        let message = "database is locked: other sessions were writing until the call timed out" + Self.callLimit
         return DqliteError(
             .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.busy, message: message))
     }

@@ -11,6 +11,8 @@ package protocol LinkTransport: Sendable {
     var closeFuture: EventLoopFuture<Void> { get }
     /// The index of a recent entry that the node has applied, or zero if none is known.
     var appliedIndex: UInt64 { get }
+    /// When the last bytes have arrived, or `nil` if the transport has no socket.
+    var lastArrival: NIODeadline? { get }
 
     /// Runs a short read on the calling thread, or returns `nil` if it has to be submitted as a request.
     ///
@@ -25,6 +27,10 @@ package protocol LinkTransport: Sendable {
     func close(_ error: DqliteError)
 }
 
+extension LinkTransport {
+    package var lastArrival: NIODeadline? { nil }
+}
+
 /// How current a node's data must be for a read.
 package struct ReadFreshness: Sendable {
     package var maximumLag: Duration
@@ -36,16 +42,17 @@ package struct ReadFreshness: Sendable {
 struct ChannelTransport: LinkTransport {
     private let channel: any Channel
     private let handler: NIOLoopBound<ConnectionHandler>
-    private let index: AppliedIndex
+    private let arrivals: Arrivals
 
     /// Call this on the channel's event loop.
     init(channel: any Channel, handler: ConnectionHandler) {
         self.channel = channel
         self.handler = NIOLoopBound(handler, eventLoop: channel.eventLoop)
-        self.index = handler.appliedIndex
+        self.arrivals = handler.arrivals
     }
 
-    var appliedIndex: UInt64 { self.index.value.load(ordering: .relaxed) }
+    var appliedIndex: UInt64 { self.arrivals.appliedIndex.load(ordering: .relaxed) }
+    var lastArrival: NIODeadline? { .uptimeNanoseconds(self.arrivals.time.load(ordering: .relaxed)) }
     var eventLoop: any EventLoop { self.channel.eventLoop }
     var isLocal: Bool { false }
     var isActive: Bool { self.channel.isActive }
@@ -65,7 +72,10 @@ struct ChannelTransport: LinkTransport {
     }
 }
 
-/// The highest `applied_index` that a connection has received.
-final class AppliedIndex: Sendable {
-    let value = Atomic<UInt64>(0)
+/// The facts about the responses on a connection that other threads read.
+final class Arrivals: Sendable {
+    /// The highest `applied_index`.
+    let appliedIndex: Atomic<UInt64> = Atomic(0)
+    /// The event loop's time of the last bytes, in nanoseconds.
+    let time: Atomic<UInt64> = Atomic(0)
 }

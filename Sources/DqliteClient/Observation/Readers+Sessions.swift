@@ -69,6 +69,9 @@ extension Readers {
             } catch {
                 if Task.isCancelled { return LeaderBoard.shutDown }
                 if error.isBusy { continue }
+                // On a slow link, the response waits behind a large result.
+                let isReceiving: Bool = first.link.timeUntilSilent(for: self.livenessTimeout) != nil
+                if error.code == .deadlineExceeded, error.server == nil, isReceiving { continue }
                 self.avoid(first.address)
                 return DqliteError(
                     .connectionClosed, reason: "\(first.address) cannot confirm that its data is current",

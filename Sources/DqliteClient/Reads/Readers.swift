@@ -23,7 +23,8 @@ final class Readers: Sendable {
     let board: LeaderBoard
     /// The database that session 0 opens.
     let database: String
-    let livenessTimeout: Duration
+    private let shortestLivenessTimeout: Duration
+    var livenessTimeout: Duration { self.dialer.roundTrip.stretching(self.shortestLivenessTimeout) }
     let state: Mutex<State>
     /// Lets one task connect at a time.
     private let connecting: Turns
@@ -35,7 +36,7 @@ final class Readers: Sendable {
 
     init(_ configuration: DqliteClientConfiguration, dialer: Dialer, board: LeaderBoard) {
         (self.dialer, self.board, self.database) = (dialer.forAnyNode, board, configuration.database)
-        self.livenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
+        self.shortestLivenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
         self.state = Mutex(State(preferred: configuration.preferredReader))
         self.connecting = Turns(limit: 1, eventLoop: board.eventLoop)
         self.evaluations = Evaluations(eventLoop: board.eventLoop)
@@ -149,8 +150,10 @@ final class Readers: Sendable {
             do throws(DqliteError) {
                 _ = try await member.isLeading(timeout: self.livenessTimeout)
             } catch {
-                guard error.code == .deadlineExceeded else { continue }
-                member.close(DqliteError(.connectionClosed, reason: "\(member.address) does not respond"))
+                let isSilent: Bool = member.timeUntilSilent(for: self.livenessTimeout) == nil
+                guard error.code == .deadlineExceeded, isSilent else { continue }
+                member.close(
+                    DqliteError(.connectionClosed, reason: "\(member.address) does not respond within livenessTimeout"))
             }
         }
         self.state.withLock { if $0.connection === member { $0.connection = nil } }

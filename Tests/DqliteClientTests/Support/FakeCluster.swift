@@ -88,9 +88,11 @@ final class FakeCluster: Sendable {
                 Server(serverID: UInt64($0.offset + 1), address: $0.element.description, role: .voter)
             }
             try exchange.respond(.servers(ServersResponse(servers: servers)))
+        // A search asks in this way whether the node is the leader behind a forwarded port.
+        case .open where leader != node && exchange.request.sessionID != 0 && !self.hasSessions(exchange):
+            try exchange.respond(failure(10250, "not leader", .notCommitted))
         case .open where self.state.withLock({ $0.stallsLiveQueries }):
-            guard self.state.withLock({ $0.connections[ObjectIdentifier(exchange.channel)]?.sessions.isEmpty == true })
-            else { return }
+            guard !self.hasSessions(exchange) else { return }
             self.session(of: exchange) { $0 = Connection.Session() }
             try exchange.respond(.database(DatabaseResponse(features: [.sharedConnections, .localReads])))
         case .open:
@@ -121,6 +123,10 @@ final class FakeCluster: Sendable {
             }
             try self.respond(self, node, exchange)
         }
+    }
+
+    private func hasSessions(_ exchange: FakeNode.Exchange) -> Bool {
+        self.state.withLock { $0.connections[ObjectIdentifier(exchange.channel)]?.sessions.isEmpty != true }
     }
 
     @discardableResult
