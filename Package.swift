@@ -288,6 +288,9 @@ let package = Package(
             name: "vector-search",
             dependencies: ["Dqlite", "DqliteTesting", "TestSupport", logging],
             path: "Tests/VectorSearch", exclude: ["Migrations", "Queries", "queries.conf"], swiftSettings: settings),
+        .executableTarget(
+            name: "scenario-client", dependencies: ["DqliteClient", .product(name: "Logging", package: "swift-log")],
+            path: "Tests/ClientScenarios/Swift", swiftSettings: settings),
         .target(
             name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/Harnesses/Soak/Checks",
             swiftSettings: settings),
