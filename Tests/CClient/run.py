@@ -95,7 +95,8 @@ def test_with_sanitizers(dqlite):
 
 
 def test_scenarios(dqlite):
-    run(sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite, "c=./tests scenario")
+    run(sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite, "c=./tests scenario",
+        "swift=" + shlex.quote(str(ROOT / os.environ["SCENARIO_CLIENT"])))
 
 
 def announced_name(command):

@@ -1,4 +1,4 @@
-"""What every client library has to do, with real nodes. `scripts/test-clients c` runs this for C.
+"""What every client library has to do, with real nodes. `scripts/test-clients c` runs this for Swift and for C.
 
 Usage: scenarios.py DQLITE NAME=COMMAND... [SCENARIO...]
 
