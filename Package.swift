@@ -289,7 +289,7 @@ let package = Package(
             dependencies: ["Dqlite", "DqliteTesting", "TestSupport", logging],
             path: "Tests/VectorSearch", exclude: ["Migrations", "Queries", "queries.conf"], swiftSettings: settings),
         .executableTarget(
-            name: "scenario-client", dependencies: ["DqliteClient", .product(name: "Logging", package: "swift-log")],
+            name: "scenario-client", dependencies: ["DqliteClient", logging],
             path: "Tests/ClientScenarios/Swift", swiftSettings: settings),
         .target(
             name: "SoakChecks", dependencies: ["TestSupport"], path: "Tests/Harnesses/Soak/Checks",

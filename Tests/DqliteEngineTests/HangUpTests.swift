@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// Writers that state no timeout, and hang up at their own deadline.
-@Suite struct HangUpTests {
+@Suite(.exclusive) struct HangUpTests {
     /// Runs writes of 25 ms for 20 s. Returns the refusals, and the successes of the second half, at most 400.
     ///
     /// - Parameter deadline: The milliseconds after which the writer with a number hangs up.

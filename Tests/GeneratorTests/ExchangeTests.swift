@@ -5,7 +5,7 @@ import Testing
 @testable import ProtocolGenerator
 
 /// Edits that keep all names and the wire format, but would change the generated code.
-@Suite(.realTime("protoc")) struct ExchangeTests {
+@Suite(.exclusive, .realTime("protoc")) struct ExchangeTests {
     @Test(arguments: [
         ["CONNECT = 1;", "CONNECT = 5;", "ADMINISTER = 5;", "ADMINISTER = 1;", "`right: ADMINISTER` as CONNECT"],
         ["writes = 13;", "writes = 14;", "interruptible = 14;", "interruptible = 13;", "`writes: true` as false"],

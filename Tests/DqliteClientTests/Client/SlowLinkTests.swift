@@ -2,12 +2,13 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import Synchronization
+import TestTraits
 import Testing
 
 @testable import DqliteClient
 
 /// Slow links, for longer than the scenarios of all clients can afford, and with exact times.
-@Suite struct SlowLinkTests {
+@Suite(.exclusive) struct SlowLinkTests {
     private static func useDefaults(_ configuration: inout DqliteClientConfiguration) {
         (configuration.probeTimeout, configuration.livenessTimeout) = (.milliseconds(500), .seconds(1))
     }

@@ -2,6 +2,7 @@ import DqliteFraming
 import DqliteProtocol
 import NIOCore
 import NIOEmbedded
+import TestTraits
 import Testing
 
 @testable import DqliteNode
