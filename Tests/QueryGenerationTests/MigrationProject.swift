@@ -63,6 +63,8 @@ final class MigrationProject: Sendable {
             while try statement.step() {}
             rest = rest.dropFirst(length)
         }
+        // Nodes do without STAT4, which some builds of SQLite have.
+        try plain.run("DROP TABLE IF EXISTS sqlite_stat4")
         func values(_ sql: String) throws -> [String] {
             var values: [String] = []
             try plain.rows(sql) { values.append($0.text(0)) }

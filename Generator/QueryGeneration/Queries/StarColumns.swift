@@ -17,6 +17,15 @@ struct StarColumns {
     /// The WITH clause of the common tables that the sources can use, or an empty string.
     let commonTables: String
 
+    /// Whether `a.*` has the merged columns of a RIGHT join, like `*`. It has in SQLite 3.45, but not in 3.54.
+    private static let mergesQualifiedStar: Bool = {
+        var merges: Bool = true
+        try? Database().rows("SELECT a.* FROM (SELECT 1 AS x) a RIGHT JOIN (SELECT 2 AS x) USING (x)") {
+            merges = !$0.isNull(0)
+        }
+        return merges
+    }()
+
     /// Whether the names of the columns can be ambiguous.
     var isJoin: Bool { self.sources.flatMap(\.leaves).count > 1 }
 
@@ -29,7 +38,8 @@ struct StarColumns {
             source.isNatural
                 ? names[index].intersection(names[..<index].joined()) : Set(source.using.map { $0.lowercased() })
         }
-        let lastRight = self.sources.lastIndex(where: \.isRight) ?? 0
+        var lastRight = self.sources.lastIndex(where: \.isRight) ?? 0
+        if lastRight > 0, table != nil, !Self.mergesQualifiedStar { lastRight = 0 }
         return self.sources.enumerated().flatMap { index, source -> [Column] in
             let own =
                 table.map { self.columns(of: $0, in: source, lists[index]) }
