@@ -205,9 +205,9 @@ struct EngineStatementTests {
             let rows = try session.query("SELECT \(list)")
             #expect(rows.columns.count == 2000)
             #expect(rows.rows == [(1...2000).map { .integer($0) }])
-            let sum = "SELECT count(*) FROM (VALUES \(Array(repeating: "(?)", count: 32766).joined(separator: ",")))"
-            let parameters = Array(repeating: Value.integer(1), count: 32766)
-            #expect(try session.query(sum, parameters).rows == [[.integer(32766)]])
+            let search = "SELECT 32766 IN (\(Array(repeating: "?", count: 32766).joined(separator: ",")))"
+            let parameters = (1...32766).map { Value.integer($0) }
+            #expect(try session.query(search, parameters).rows == [[.integer(1)]])
             #expect(failure { try session.query("SELECT 1", parameters + [.null]) }?.code == 25)
             let error = failure { try session.query("SELECT ?32767") }
             #expect(error?.code == 1)
