@@ -35,7 +35,7 @@ beside() { # COMMAND...
 await_beside() {
     wait "$beside_process" || true
     cat "$beside_log"
-    failed_stages+=$(cat "$beside_log.failed" || echo "; the stages in the background")
+    failed_stages+=$(cat "$beside_log.failed" 2>/dev/null || echo "; the stages in the background")
     rm -f "$beside_log" "$beside_log.failed"
     if [ -n "$failed_stages" ] && [ "${KEEP_GOING:-no}" != yes ]; then end_stages; fi
 }

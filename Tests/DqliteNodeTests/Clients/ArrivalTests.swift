@@ -7,7 +7,7 @@ import Testing
 
 @testable import DqliteNode
 
-struct ArrivalTests {
+@Suite(.exclusive) struct ArrivalTests {
     /// Sends most of a request in 8 pieces, and returns the bytes with which the node responds.
     private func responses(to body: Request.Body, pause: TimeAmount) throws -> [UInt8] {
         let test = try HandlerTest()
