@@ -3,7 +3,8 @@
     connection = dqlite_ctypes.connect("127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003", "shop")
     print(connection.execute("SELECT ? + 1", [41]).fetchone())
 
-Each statement commits alone unless you run BEGIN. After SessionLost, call reset(), and run your PRAGMAs again.
+Each statement commits alone unless you run BEGIN. If an error ends that transaction, call rollback(). After
+SessionLost, call reset(), and run your PRAGMAs again.
 """
 
 import ctypes

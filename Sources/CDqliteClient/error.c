@@ -41,6 +41,10 @@ int dqlc_fail_memory(struct dqlc_error *error) {
     return dqlc_fail(error, DQLITE_CLIENT_NO_RESOURCES, "out of memory");
 }
 
+void dqlc_add_advice(struct dqlc_error *error, const char *advice) {
+    strncat(error->message, advice, sizeof error->message - strlen(error->message) - 1);
+}
+
 int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *failure) {
     int code = DQLITE_CLIENT_ERROR;
     if (failure->code == NOT_LEADER || failure->code == LEADERSHIP_LOST || failure->code == ABORT) {

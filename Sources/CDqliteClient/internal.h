@@ -64,6 +64,8 @@ int dqlc_fail_errno(struct dqlc_error *error, int code, const char *action, int 
 int dqlc_fail_memory(struct dqlc_error *error);
 // Sets the error that a node has sent.
 int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *failure);
+// Appends as much of an ASCII text to the message as fits.
+void dqlc_add_advice(struct dqlc_error *error, const char *advice);
 // Returns whether the client must search for the leader again after this error.
 bool dqlc_is_about_leader(const struct dqlc_error *error);
 

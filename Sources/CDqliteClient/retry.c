@@ -19,8 +19,8 @@ static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
     if (client->transaction || client->call.cancellation || error->is_mismatch || error->is_overload) return false;
-    if (dqlc_has_lost_session(client)) return false;
-    if (!dqlc_is_about_leader(error) && (error->sqlite_code & 0xff) != DQLC_BUSY) return false;
+    // A session chooses with PRAGMA busy_timeout how long it waits for the write lock.
+    if (!dqlc_is_about_leader(error) && (client->session || (error->sqlite_code & 0xff) != DQLC_BUSY)) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
 
@@ -187,7 +187,7 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
             (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
             client->is_in_doubt = true;
         }
-        if (status == DQLITE_CLIENT_OK) return status;
+        if (status == DQLITE_CLIENT_OK || dqlc_has_lost_session(client)) return status;
         if (is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction) {
             if (dqlc_now() < client->call.deadline && !client->call.cancellation) continue;
         } else if (may_repeat(client)) {
@@ -195,6 +195,7 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
             if (atomic_load(&client->is_interrupted)) {
                 return dqlc_fail(&client->error, DQLITE_CLIENT_INTERRUPTED, "interrupted");
             }
+            dqlc_add_advice(&client->error, DQLC_CALL_LIMIT);
         }
         return status;
     }

@@ -130,8 +130,8 @@ int dqlite_client_commit(dqlite_client *client) {
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
     if (!client->is_snapshot) status = run(client, client->transaction, "COMMIT", traits);
-    if (status != DQLITE_CLIENT_OK && client->session) dqlite_client_rollback(client);
-    dqlc_end_transaction(client);
+    // As in SQLite, a session can correct a deferred foreign key, and commit again.
+    if (status == DQLITE_CLIENT_OK || !client->session) dqlc_end_transaction(client);
     return status;
 }
 

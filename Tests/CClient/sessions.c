@@ -89,15 +89,33 @@ static void errors_keep_the_session(dqlite_client *client) {
     STATE(TRANSACTION_OPEN);
     FAILS(dqlite_client_exec(client, "INSERT OR ROLLBACK INTO t VALUES (1)"), ERROR, NOT_COMMITTED, "UNIQUE");
     STATE(TRANSACTION_LOST);
-    FAILS(dqlite_client_exec(client, "INSERT INTO t VALUES (2)"), TRANSACTION_ENDED, NOT_COMMITTED, "has ended");
+    FAILS(dqlite_client_exec(client, "INSERT INTO t VALUES (2)"), TRANSACTION_ENDED, NOT_COMMITTED, "_rollback()");
+    dqlite_client_rollback(client);
+
+    OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (2)"));
+    FAILS(dqlite_client_exec(client, "COMMIT; selec"), ERROR, COMMITTED, "syntax");
+    FAILS(dqlite_client_commit(client), TRANSACTION_ENDED, OUTCOME_UNKNOWN, "has ended");
     dqlite_client_rollback(client);
 
     OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (3); INSERT INTO child VALUES (4)"));
     FAILS(dqlite_client_commit(client), ERROR, NOT_COMMITTED, "FOREIGN KEY");
-    CHECK(integer(client, "SELECT count(*) FROM t") == 0 && integer(client, "SELECT * FROM mark") == 7);
-    STATE(NO_TRANSACTION);
+    STATE(TRANSACTION_OPEN);
+    OK(dqlite_client_exec(client, "INSERT INTO t VALUES (4)"));
+    OK(dqlite_client_commit(client));
+    CHECK(integer(client, "SELECT sum(x) FROM t") == 2 + 3 + 4 && integer(client, "SELECT * FROM mark") == 7);
+    OK(dqlite_client_exec(client, "DELETE FROM child; DELETE FROM t"));
     OK(dqlite_client_reset_session(client));
     FAILS(dqlite_client_exec(client, "SELECT * FROM mark"), ERROR, NOT_COMMITTED, "no such table");
+}
+
+static void busy_timeout_limits_the_wait(dqlite_client *client, const char *addresses) {
+    dqlite_client *holder = open_patiently(addresses, "sessions");
+    CHECK(dqlite_client_begin(holder, DQLITE_CLIENT_IMMEDIATE) == DQLITE_CLIENT_OK);
+    OK(dqlite_client_exec(client, "PRAGMA busy_timeout = 0"));
+    FAILS(dqlite_client_exec(client, "BEGIN IMMEDIATE"), ERROR, NOT_COMMITTED, "locked");
+    CHECK(!strstr(dqlite_client_error_message(client), "CALL_TIMEOUT"));
+    dqlite_client_close(holder);
+    OK(dqlite_client_reset_session(client));
 }
 
 static void rows_outlast_later_transactions(dqlite_client *client) {
@@ -148,6 +166,7 @@ void test_sessions(const char *addresses) {
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, 1));
     RUN(only_an_unused_session_is_replaced, client);
     RUN(errors_keep_the_session, client);
+    RUN(busy_timeout_limits_the_wait, client, addresses);
     RUN(rows_outlast_later_transactions, client);
     RUN(nothing_bypasses_the_session, client);
     dqlite_client_close(client);

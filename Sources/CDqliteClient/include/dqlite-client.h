@@ -186,8 +186,8 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 //
 // With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite. PRAGMA settings and TEMP objects last
 // from call to call. SQL can begin and end transactions, and dqlite_client_transaction_state() follows it. The client
-// asks for the lost response of any statement that commits. If an error ends a transaction, all statements fail until
-// you call dqlite_client_rollback().
+// asks for the lost response of any statement that commits. If an error ends the transaction of an earlier call, all
+// statements fail until you call dqlite_client_rollback().
 //
 // The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
 // All statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings. That error has an
@@ -321,7 +321,8 @@ enum {
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
-// unread rows of a statement. If the call fails, the outcome says whether it was committed.
+// unread rows of a statement. If the call fails, the outcome says whether it was committed. With DQLITE_CLIENT_SESSION,
+// a failure leaves the transaction in place, as in SQLite, so commit again or roll back.
 DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 
 // Rolls back the transaction, and first resets its statements whose rows are being read. If the node does not confirm
