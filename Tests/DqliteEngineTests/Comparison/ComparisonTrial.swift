@@ -71,7 +71,9 @@ struct ComparisonTrial {
             let pair = pairs[number]
             let statement = self.choose(text, on: pair, &sql)
             if statement.locksDatabase { self.endOtherTransactions(than: pair, in: pairs, &log) }
-            if statement.locksDatabase || statement.changesSchema || statement.isPragma { self.readSchema(pair) }
+            if statement.locksDatabase || statement.changesSchema || statement.isPragma || pair.plain.isInTransaction {
+                self.readSchema(pair)
+            }
             log.append("\(number): \(statement)")
             let (ours, plain) = (self.run(statement, in: pair.session), pair.plain.run(statement))
             if case .failure = plain { result.failures += 1 }
@@ -111,7 +113,8 @@ struct ComparisonTrial {
     }
 
     /// Reads the schema on both sides. Otherwise, they may notice an earlier change at different times. The schema
-    /// determines whether a statement locks the database, and plain SQLite runs PRAGMAs with an old schema.
+    /// determines whether a statement locks the database, or opens the snapshot of a transaction before it fails. Plain
+    /// SQLite also runs PRAGMAs with an old schema.
     private func readSchema(_ pair: Pair) {
         _ = try? pair.session.exec(PlainConnection.missingTable)
         pair.plain.readSchema()

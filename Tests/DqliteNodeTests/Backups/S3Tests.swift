@@ -11,7 +11,7 @@
 
     /// Meets the answers that AWS documents, and those of proxies. `scripts/test-s3` runs these tests against
     /// `Tests/S3/stand-in`, whose first lines describe its faults.
-    @Suite(.exclusive, .timeLimit(.minutes(5)))
+    @Suite(.exclusive, .timeLimit(.minutes(5)), .enabled(if: BackupSite.minio != nil, "needs scripts/test-s3"))
     struct S3Tests {
         private func script(_ faults: String, on site: BackupSite) throws {
             try Data(faults.utf8).write(to: URL(filePath: site.path + "/site/faults"), options: .atomic)

@@ -116,7 +116,7 @@ import Testing
                     work.stop()
                     return try await group.reduce(0, +)
                 }
-                #expect(written >= 20 * 64)
+                #expect(written >= sized(4, full: 20) * 64)
                 #expect(try await Self.count(client) == Int64(written))
                 try await Self.expectEqualDatabases(cluster)
             }
