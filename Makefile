@@ -91,10 +91,10 @@ torture: ## Run a real cluster under faults and check what clients saw (MINUTES=
 	@scripts/torture --minutes $(or $(MINUTES),2) $(if $(SEED),--seed $(SEED)) $(if $(NODES),--nodes $(NODES)) \
 	    $(if $(FAULTS),--faults $(FAULTS)) $(if $(filter-out no,$(TLS)),--tls)
 
-# The torture test kills about 15 times in a minute.
+# The torture test kills about 20 times in a minute.
 crash-test: ## Repeatedly kill a node under load, and check its data (about KILLS=200 times)
 	@scripts/install-dependencies sqlite protobuf
-	@scripts/torture --nodes 1 --faults kill --without-hostile-client --minutes $$((($(or $(KILLS),200) + 14) / 15))
+	@scripts/torture --nodes 1 --faults kill --without-hostile-client --minutes $$((($(or $(KILLS),200) + 19) / 20))
 
 # SEED=N, PAGES_PER_SECOND=N, and SMALL_BOUNDS=yes are optional.
 soak: ## Run a real cluster without a pause, and check that nothing keeps growing (MINUTES=10)

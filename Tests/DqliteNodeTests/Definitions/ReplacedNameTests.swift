@@ -161,11 +161,10 @@ import Testing
                 $0.dataDirectory = folder + "/data"
             } _: { cluster in
                 let insert = "INSERT INTO t VALUES ('ac')"
-                #expect(try await self.failure(cluster, insert).contains("run REINDEX"))
+                let isKnown = later != nil || (try? PlainDefinitions().run("SELECT soundex(1)").failure) == ""
+                #expect(try await self.failure(cluster, insert).contains(isKnown ? "run REINDEX" : "soundex"))
                 // SQLite's own function cannot take two arguments.
-                let isPossible =
-                    later != nil
-                    || call == "soundex(a)" && (try? PlainDefinitions().run("SELECT soundex(1)").failure) == ""
+                let isPossible = later != nil || call == "soundex(a)" && isKnown
                 #expect(try await self.failure(cluster, "REINDEX").isEmpty == isPossible)
                 let failure = try await self.failure(cluster, insert)
                 #expect(later != nil ? failure.hasPrefix("UNIQUE") : failure.isEmpty == isPossible, "\(failure)")
