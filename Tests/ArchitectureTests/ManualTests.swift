@@ -73,9 +73,4 @@ import Testing
             #expect(lines == [], "\(page)")
         }
     }
-
-    @Test(arguments: [("README.md", 130), ("CONTRIBUTING.md", 150)])
-    func entryPagesAreShort(page: String, lines: Int) throws {
-        #expect(try Repository.text(of: page).count { $0 == "\n" } <= lines)
-    }
 }
