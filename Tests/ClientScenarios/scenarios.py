@@ -1,4 +1,4 @@
-"""What every client library has to do, with real nodes. `scripts/test-clients c` runs this for Swift and for C.
+"""Tests a client library against real nodes. `scripts/test-clients c` runs these scenarios for Swift and for C.
 
 Usage: scenarios.py DQLITE NAME=COMMAND... [SCENARIO...]
 
