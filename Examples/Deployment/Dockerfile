@@ -14,9 +14,11 @@ COPY --from=build /source/.build/packages /
 
 FROM debian:bookworm-slim
 ARG TARGETARCH
-# The shell of "dqlite sql" loads libedit. A continuous backup in S3 needs the authorities.
+# The shell of "dqlite sql" loads libedit. A continuous backup in S3 needs the authorities. Errors point to the manual,
+# which this image would omit.
 RUN --mount=from=packages,target=/packages apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates libedit2 /packages/swift-dqlite_*_"$TARGETARCH".deb \
+    && apt-get install -y --no-install-recommends -o 'Dpkg::Options::=--path-include=/usr/share/doc/swift-dqlite*' \
+        ca-certificates libedit2 /packages/swift-dqlite_*_"$TARGETARCH".deb \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 dqlite \
     && useradd --uid 10001 --gid 10001 --no-create-home --shell /usr/sbin/nologin dqlite \
