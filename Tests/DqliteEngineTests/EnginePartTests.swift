@@ -59,6 +59,17 @@ struct EnginePartTests {
         return try follower.session().query(Self.summary).rows
     }
 
+    @Test func batchesOfSeveralDatabasesDoNotAlternateInTheLog() throws {
+        let engine = try self.engine { $0.memoryPages = 100 }
+        let sql = "CREATE TABLE u AS SELECT zeroblob(100000)"
+        let sinks = try ["a", "b", "c"].map { try engine.session($0).startExec(sql) }
+        // Each has 26 pages. Only its first part asks for the space of all, and only its last one makes the file grow.
+        self.commit(39, engine)
+        self.wait { sinks.allSatisfy { $0.now.end != nil } }
+        let marks = engine.log.now.demands.suffix(39).map { $0.entry > 0 ? ")" : $0.total > 0 ? "(" : "" }
+        #expect(marks.joined() == "()()()")
+    }
+
     @Test("no part has an effect before the last one, and other databases continue")
     func atomicity() throws {
         let engine = try self.engine { $0.checkpointPages = 1 }

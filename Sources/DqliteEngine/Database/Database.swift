@@ -22,6 +22,7 @@ struct EngineParts: Sendable {
     let space: SpaceLedger
     let changes: ChangeRecords?
     let unappliedBatch = UnappliedBatch()
+    let turns: PartTurns = PartTurns()
     /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
     /// that many busy databases do not multiply the memory.
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)

@@ -1,0 +1,27 @@
+internal import DqliteRaft
+internal import Synchronization
+
+/// Lets the databases propose their batches in parts one after the other (rule 21).
+///
+/// A log keeps all entries from the first part of a batch until the last one. If the parts of many batches alternated,
+/// a follower would need space for all of them before it could free any.
+final class PartTurns: Sendable {
+    /// How long a turn lasts without another part, because a lane can be busy with a long statement.
+    private static let patience: Duration = .seconds(1)
+
+    private let holder: Mutex<(database: ObjectIdentifier, end: Instant)?> = Mutex(nil)
+
+    /// Begins or extends the turn of a database. Returns `false` if another one has it.
+    func take(for database: Database) -> Bool {
+        let (id, now) = (ObjectIdentifier(database), database.parts.clock.now)
+        return self.holder.withLock { holder in
+            if let holder, holder.database != id, now < holder.end { return false }
+            holder = (id, now + Self.patience)
+            return true
+        }
+    }
+
+    func end(for database: Database) {
+        self.holder.withLock { if $0?.database == ObjectIdentifier(database) { $0 = nil } }
+    }
+}
