@@ -142,7 +142,7 @@ void   dqlite__backup_entry__free_unpacked
   assert(message->base.descriptor == &dqlite__backup_entry__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[8] =
+static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[9] =
 {
   {
     "cluster_number",
@@ -240,6 +240,18 @@ static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[8
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "term_start",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__BackupObject, term_start),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__backup_object__field_indices_by_name[] = {
   0,   /* field[0] = cluster_number */
@@ -250,11 +262,12 @@ static const unsigned dqlite__backup_object__field_indices_by_name[] = {
   5,   /* field[5] = next_base */
   2,   /* field[2] = pages_per_part */
   3,   /* field[3] = part_checksums */
+  8,   /* field[8] = term_start */
 };
 static const ProtobufCIntRange dqlite__backup_object__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
 {
@@ -264,7 +277,7 @@ const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
   "Dqlite__BackupObject",
   "dqlite",
   sizeof(Dqlite__BackupObject),
-  8,
+  9,
   dqlite__backup_object__field_descriptors,
   dqlite__backup_object__field_indices_by_name,
   1,  dqlite__backup_object__number_ranges,

@@ -5632,7 +5632,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[26] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[30] =
 {
   {
     "server_id",
@@ -5946,6 +5946,54 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[26]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "sqlite_version",
+    31,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, sqlite_version),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_id",
+    32,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, cluster_id),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "warnings",
+    33,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_STRING,
+    offsetof(Dqlite__NodeReport, n_warnings),
+    offsetof(Dqlite__NodeReport, warnings),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "waiting",
+    34,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, waiting),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -5953,6 +6001,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   16,   /* field[16] = backup_age_ms */
   19,   /* field[19] = backup_error */
   21,   /* field[21] = certificate_expiry */
+  27,   /* field[27] = cluster_id */
   2,   /* field[2] = cluster_number */
   3,   /* field[3] = cluster_version */
   8,   /* field[8] = commit_index */
@@ -5971,15 +6020,18 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   22,   /* field[22] = security_warning */
   0,   /* field[0] = server_id */
   7,   /* field[7] = serving */
+  26,   /* field[26] = sqlite_version */
   5,   /* field[5] = term */
   20,   /* field[20] = tls_mode */
+  29,   /* field[29] = waiting */
+  28,   /* field[28] = warnings */
   18,   /* field[18] = weight */
 };
 static const ProtobufCIntRange dqlite__node_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
   { 30, 25 },
-  { 0, 26 }
+  { 0, 30 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -5989,7 +6041,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  26,
+  30,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   2,  dqlite__node_report__number_ranges,

@@ -65,10 +65,15 @@ struct  Dqlite__BackupObject
    * The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other databases.
    */
   uint32_t list_checksum;
+  /*
+   * For the first round of a term: an early log index of that term, or zero. A round of a lower term that has reached
+   * this index is from a copy of the cluster.
+   */
+  uint64_t term_start;
 };
 #define DQLITE__BACKUP_OBJECT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__backup_object__descriptor) \
-    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0, 0 }
+    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0, 0, 0 }
 
 
 /*
@@ -82,7 +87,7 @@ struct  Dqlite__BackupLink
    */
   uint64_t term;
   /*
-   * For a round: one more than that of the round before it. Bases are numbered from 1 in each term.
+   * For a round: one more than that of the round before it. The bases of a term count up from any number.
    */
   uint64_t number;
   /*

@@ -1403,6 +1403,23 @@ struct  Dqlite__NodeReport
    */
   size_t n_definitions;
   Dqlite__DefinitionVersion **definitions;
+  /*
+   * The version of the node's SQLite, such as "3.45.3".
+   */
+  char *sqlite_version;
+  /*
+   * The ID of the node's cluster, as it appears in the names of backups. Empty if it has none.
+   */
+  char *cluster_id;
+  /*
+   * Human-readable descriptions of mistakes that do not keep the node from working.
+   */
+  size_t n_warnings;
+  char **warnings;
+  /*
+   * Whether the node has closed its files, and responds to no other request. `problem` says what it waits for.
+   */
+  protobuf_c_boolean waiting;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1410,7 +1427,7 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
 
 
 /*

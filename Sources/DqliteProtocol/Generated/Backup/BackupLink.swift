@@ -6,7 +6,7 @@ public import DqliteWire
 @usableFromInline package struct BackupLink: Hashable, Sendable {
     /// Term of the leader that has stored it.
     public var term: UInt64
-    /// For a round: one more than that of the round before it. Bases are numbered from 1 in each term.
+    /// For a round: one more than that of the round before it. The bases of a term count up from any number.
     public var number: UInt64
     /// The log index up to which it contains the changes of the database.
     public var index: UInt64

@@ -23,6 +23,9 @@ public import DqliteWire
     /// The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other
     /// databases.
     public var listChecksum: UInt32 = 0
+    /// For the first round of a term: an early log index of that term, or zero. A round of a lower term that has
+    /// reached this index is from a copy of the cluster.
+    public var termStart: UInt64 = 0
 
     @inlinable
     public init(
@@ -66,6 +69,7 @@ extension BackupObject: ProtobufMessage {
         size &+= 1 &+ lengthDelimitedSize(self.nextBase.protobufEncodedSize)
         if self.entryChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.entryChecksum)) }
         if self.listChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.listChecksum)) }
+        if self.termStart != 0 { size &+= 1 &+ varintSize(self.termStart) }
         return size
     }
 
@@ -84,6 +88,7 @@ extension BackupObject: ProtobufMessage {
         writer.message(self.nextBase, key: ProtobufKey.nextBase)
         if self.entryChecksum != 0 { writer.varint(UInt64(self.entryChecksum), key: ProtobufKey.entryChecksum) }
         if self.listChecksum != 0 { writer.varint(UInt64(self.listChecksum), key: ProtobufKey.listChecksum) }
+        if self.termStart != 0 { writer.varint(self.termStart, key: ProtobufKey.termStart) }
     }
 
     @inlinable
@@ -105,6 +110,7 @@ extension BackupObject: ProtobufMessage {
             case ProtobufKey.nextBase: self.nextBase = try reader.nestedMessage(after: self.nextBase)
             case ProtobufKey.entryChecksum: self.entryChecksum = UInt32(truncatingIfNeeded: try reader.varint())
             case ProtobufKey.listChecksum: self.listChecksum = UInt32(truncatingIfNeeded: try reader.varint())
+            case ProtobufKey.termStart: self.termStart = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -122,5 +128,6 @@ extension BackupObject {
         @inlinable public static var nextBase: UInt32 { 50 }
         @inlinable public static var entryChecksum: UInt32 { 56 }
         @inlinable public static var listChecksum: UInt32 { 64 }
+        @inlinable public static var termStart: UInt32 { 72 }
     }
 }

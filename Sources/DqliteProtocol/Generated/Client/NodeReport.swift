@@ -57,6 +57,14 @@ public struct NodeReport: Hashable, Sendable {
     public var continuousBackup: ContinuousBackupReport? = nil
     /// The functions, collations, and modules that the node has from its application and its extensions, in order.
     public var definitions: [DefinitionVersion] = []
+    /// The version of the node's SQLite, such as "3.45.3".
+    public var sqliteVersion: String = ""
+    /// The ID of the node's cluster, as it appears in the names of backups. Empty if it has none.
+    public var clusterID: String = ""
+    /// Human-readable descriptions of mistakes that do not keep the node from working.
+    public var warnings: [String] = []
+    /// Whether the node has closed its files, and responds to no other request. `problem` says what it waits for.
+    public var waiting: Bool = false
 
     @inlinable
     public init(
@@ -146,6 +154,10 @@ extension NodeReport: ProtobufMessage {
         if self.removed { size &+= 3 }
         if let value = self.continuousBackup { size &+= 2 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         for element in self.definitions { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if !self.sqliteVersion.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.sqliteVersion.utf8.count) }
+        if !self.clusterID.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.clusterID.utf8.count) }
+        for element in self.warnings { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
+        if self.waiting { size &+= 3 }
         return size
     }
 
@@ -179,6 +191,10 @@ extension NodeReport: ProtobufMessage {
         if self.removed { writer.varint(1, key: ProtobufKey.removed) }
         if let value = self.continuousBackup { writer.message(value, key: ProtobufKey.continuousBackup) }
         for element in self.definitions { writer.message(element, key: ProtobufKey.definitions) }
+        if !self.sqliteVersion.isEmpty { writer.string(self.sqliteVersion, key: ProtobufKey.sqliteVersion) }
+        if !self.clusterID.isEmpty { writer.string(self.clusterID, key: ProtobufKey.clusterID) }
+        for element in self.warnings { writer.string(element, key: ProtobufKey.warnings) }
+        if self.waiting { writer.varint(1, key: ProtobufKey.waiting) }
     }
 
     @inlinable
@@ -219,6 +235,12 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.definitions:
                 reader.reserveCapacity(of: &self.definitions, key: key)
                 self.definitions.append(try reader.nestedMessage())
+            case ProtobufKey.sqliteVersion: self.sqliteVersion = try reader.string()
+            case ProtobufKey.clusterID: self.clusterID = try reader.string()
+            case ProtobufKey.warnings:
+                reader.reserveCapacity(of: &self.warnings, key: key)
+                self.warnings.append(try reader.string())
+            case ProtobufKey.waiting: self.waiting = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -254,5 +276,9 @@ extension NodeReport {
         @inlinable public static var removed: UInt32 { 192 }
         @inlinable public static var continuousBackup: UInt32 { 202 }
         @inlinable public static var definitions: UInt32 { 242 }
+        @inlinable public static var sqliteVersion: UInt32 { 250 }
+        @inlinable public static var clusterID: UInt32 { 258 }
+        @inlinable public static var warnings: UInt32 { 266 }
+        @inlinable public static var waiting: UInt32 { 272 }
     }
 }
