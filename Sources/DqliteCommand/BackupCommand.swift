@@ -69,14 +69,17 @@ struct BackupCommand: AsyncParsableCommand {
                 try await group.next()
             }
             line.work.report("Checking the copy")
-            do { try await file.finish(with: definitions, recorded: []) } catch let error as DqliteNodeError {
+            var warning: String?
+            do { warning = try await file.finish(with: definitions, recorded: []) } catch let error as DqliteNodeError {
                 // The nodes may have replaced a function or a collation of SQLite.
                 let recorded = try? await cluster.withCluster {
                     try await $0.definitions(of: name, at: address)
                 }
                 guard let recorded, !recorded.isEmpty else { throw error }
-                try await file.finish(with: definitions, recorded: recorded)
+                warning = try await file.finish(with: definitions, recorded: recorded)
             }
+            line.end()
+            if let warning { StandardStreams.report("warning: " + Terminal.safe(warning)) }
         }
     }
 }

@@ -3,7 +3,7 @@ import DqliteCertificates
 import DqliteTransport
 
 /// `dqlite certificates`, which creates and renews the files for TLS.
-struct CertificatesCommand: ParsableCommand {
+struct CertificatesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificates",
         abstract: "Create an authority, and certificates for nodes and clients.",
@@ -53,7 +53,10 @@ struct CertificatesCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
+    /// A key and its certificate belong together, so the brief work continues after a signal.
+    func run() async throws { try await cancelingOnSignals { [self] in try self.writeFiles() } }
+
+    private func writeFiles() throws {
         #if TLS
             let folder = CertificateFolder(path: self.directory) { print(Terminal.safe($0)) }
             if self.newAuthority { return try folder.addAuthority() }

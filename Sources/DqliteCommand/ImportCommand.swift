@@ -25,7 +25,8 @@ struct ImportCommand: AsyncParsableCommand {
             the node, or a service that contains it. Nodes that join it receive the data. To import several databases, \
             run this command for each of them before you start the node.
 
-            With --all, imports the databases of a scheduled backup or of "dqlite restore --all", one after the other.
+            With --all, imports the databases of a scheduled backup or of "dqlite restore --all". A data directory \
+            gets all of them or none. A running cluster gets one after the other, and the command names each.
 
             The database is checked first, and no file is created next to it. If its import fails, nothing changes.
             """)
@@ -63,38 +64,27 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        if let name, let file {
-            try await self.add(name, from: file)
-            return await self.warnAboutDefinitions(of: [name])
-        }
-        let databases = try BackupFolder.databases(in: self.all ?? "")
-        for (done, database) in databases.enumerated() {
-            do {
-                try await self.add(Self.reference(toFile: database.name), from: database.path)
-            } catch {
-                StandardStreams.report(
-                    "Imported \(done) of \(databases.count) databases, and stopped at \(Terminal.safe(database.name)). "
-                        + "To continue, remove the imported ones from databases.txt.")
+        let databases: [(name: String, path: String)] =
+            try self.all.map { try BackupFolder.databases(in: $0).map { (Self.reference(toFile: $0.name), $0.path) } }
+            ?? [(self.name ?? "", self.file ?? "")]
+        do {
+            try await cancelingOnSignals { [self] in
+                if let directory = self.dataDir { return try await self.createNode(in: directory, with: databases) }
+                try await self.send(databases)
+                await self.warnAboutDefinitions(of: Set(databases.map(\.name)))
+            }
+        } catch {
+            guard !(error is ExitCode), let name, let file, let advice = self.advice(forText: file, in: name) else {
                 throw error
             }
+            throw Refusal("\(error)\n" + advice)
         }
-        await self.warnAboutDefinitions(of: Set(databases.map { $0.name }))
     }
 
     /// Returns the name of a database's file in a form that is not taken for a URI.
     private static func reference(toFile name: String) -> String {
         guard name.utf8.starts(with: "file:".utf8) else { return name }
         return "file:" + name.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
-    }
-
-    private func add(_ name: String, from file: String) async throws {
-        do {
-            if let directory = self.dataDir { return try await self.createNode(in: directory, with: name, from: file) }
-            try await cancelingOnSignals { [self] in try await self.send(name, from: file) }
-        } catch {
-            guard !(error is ExitCode), let advice = self.advice(forText: file, in: name) else { throw error }
-            throw Refusal("\(error)\n" + advice)
-        }
     }
 
     /// Names the command that loads the file, if it is CSV or SQL.
@@ -114,47 +104,65 @@ struct ImportCommand: AsyncParsableCommand {
             + Terminal.safe(command)
     }
 
-    private func send(_ name: String, from file: String) async throws {
+    private func send(_ databases: [(name: String, path: String)]) async throws {
         let line = ProgressLine("Finding the leader")
+        var (count, hasBegun): (Int, Bool) = (0, false)
+        defer {
+            line.end()
+            if self.all != nil, hasBegun, count < databases.count {
+                StandardStreams.report(
+                    "Imported \(count) of \(databases.count) databases, and stopped at "
+                        + "\(Terminal.safe(databases[count].name)). The later ones in databases.txt are unchanged. "
+                        + "With --replace, the command imports all of them again.")
+            }
+        }
         do {
-            defer { line.end() }
             try await self.cluster.withLeader { leader throws(DqliteError) in
-                try await leader.importDatabase(
-                    name, from: file, replacing: self.replace, timeout: .seconds(86_400)
-                ) { done, total in
-                    guard done < total else { return line.work.report("Checking and replicating the database") }
-                    line.work.report("Sending the database", done: done, of: total)
+                hasBegun = true
+                for (name, file) in databases where !Task.isCancelled {
+                    try await leader.importDatabase(
+                        name, from: file, replacing: self.replace, timeout: .seconds(86_400)
+                    ) { done, total in
+                        guard done < total else { return line.work.report("Checking and replicating the database") }
+                        line.work.report("Sending the database", done: done, of: total)
+                    }
+                    count += 1
+                    line.print("The database \(Terminal.safe(name)) is imported.")
                 }
             }
         } catch is DatabaseFailure where Task.isCancelled {
-            try show("The import was interrupted, but may or may not be committed.\n")
-            throw CancellationError()
+            if hasBegun { line.print("The import was interrupted, but may or may not be committed.") }
         }
-        try show("The database \(Terminal.safe(name)) is imported.\n")
+        if count < databases.count { throw CancellationError() }
     }
 
     /// Asks a running cluster which definitions it has lacked for these databases.
     private func warnAboutDefinitions(of names: Set<String>) async {
         // A client that may import need not have the right to see the status. The leader logs the same warning.
-        guard self.dataDir == nil, let status = try? await self.cluster.withCluster({ try await $0.status() }) else {
+        guard let status = try? await self.cluster.withCluster({ try await $0.status() }) else {
             return
         }
-        for database in status.databases where names.contains(database.name) {
+        for database in status.databases where names.contains(Self.reference(toFile: database.name)) {
             Self.warn(of: database.missingDefinitions, in: database.name)
         }
     }
 
-    private func createNode(in directory: String, with name: String, from file: String) async throws {
+    private func createNode(in directory: String, with databases: [(name: String, path: String)]) async throws {
         // The node gets its address when it starts. Until then, no node can be reached at port 0.
         var configuration = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: directory)
         configuration.extensions = try self.extensions.node().extensions
         let node = DqliteNode(configuration: configuration, logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }
-        try await cancelingOnSignals {
-            let missing = try await node.importDatabase(name, from: file, work: line.work)
-            line.end()
-            Self.warn(of: missing, in: name)
+        let notes = try await node.importDatabases(databases, work: line.work)
+        line.end()
+        for ((name, _), notes) in zip(databases, notes) {
+            Self.warn(of: notes.missing, in: name)
+            for index in notes.rebuilt {
+                StandardStreams.report(
+                    "warning: rebuilt the index \(Terminal.safe(index)) of \(Terminal.safe(name)), because this "
+                        + "version of SQLite computes other values for it.")
+            }
         }
     }
 

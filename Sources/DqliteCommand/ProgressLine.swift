@@ -32,6 +32,8 @@ final class ProgressLine: Sendable {
         self.isActive.withLock { isActive in
             if isActive { Self.send(Self.erase) }
             Swift.print(line)
+            // The line must survive if the command is killed.
+            fflush(nil)
         }
     }
 

@@ -8,7 +8,8 @@ struct RecoverCommand: AsyncParsableCommand {
         commandName: "recover",
         abstract: "Create a new cluster from the data of a stopped node.",
         discussion: """
-            Use this only if a majority of the voters is lost forever. Stop all remaining nodes, and run this command \
+            Use this on a copy of a data directory to make a clone, or if a majority of the voters is lost forever.
+            After such a loss, stop all remaining nodes, and run this command \
             on the data directory of the node with the newest last entry, which "dqlite inspect" shows. That node \
             becomes the only member of a new cluster. Move the data directories of all other nodes away, and let them \
             join it. Transactions that only the lost nodes had are lost.
@@ -46,6 +47,8 @@ struct RecoverCommand: AsyncParsableCommand {
         print("Node \(server.id) in \(self.dataDir) is now the only member of a new cluster.")
         print("Move the data directories of the other nodes aside, and keep them until you have checked the data.")
         print("Start the other nodes with empty data directories and --join \(server.address), or with --members.")
+        print(
+            "If this directory is a copy, leave the original cluster as it is, and use the copy's new address instead.")
     }
 }
 

@@ -43,7 +43,9 @@ struct RestoreCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Restore the moment with this number, which --moments shows.", valueName: "number"))
     var moment: UInt64?
 
-    @Option(help: "The ID of the cluster, if several have used the location.")
+    @Option(
+        name: [.customLong("history"), .long],
+        help: ArgumentHelp("The name of a history or the ID of a cluster, if --list shows several.", valueName: "name"))
     var cluster: String?
 
     @Flag(help: "Show the times that can be restored, and the databases at --time.")
@@ -116,6 +118,7 @@ struct RestoreCommand: AsyncParsableCommand {
     {
         var backup = try await DqliteBackupReader(settings, cluster: self.cluster)
         if let line { backup.work = line.work }
+        backup.warn = { StandardStreams.report("warning: " + Terminal.safe($0)) }
         return try self.moment.map(backup.selecting) ?? backup
     }
 
@@ -132,7 +135,9 @@ struct RestoreCommand: AsyncParsableCommand {
             return "The backup is intact, up to \(backup.moments.last?.description ?? "").\n"
         }
         let shown = problems.prefix(20) + (problems.count > 20 ? ["and \(problems.count - 20) more"] : [])
-        throw Refusal("the backup is not intact: " + shown.joined(separator: "; "))
+        throw Refusal(
+            "the backup is not intact: " + shown.joined(separator: "; ")
+                + "\nMove a damaged object out of the location. A running leader then stores its databases again.")
     }
 
     private func restore(from backup: DqliteBackupReader) async throws -> String {
@@ -159,13 +164,19 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func listing(_ settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> String {
         let all =
-            try await self.cluster == nil && self.moment == nil
-            ? DqliteBackupReader.all(in: settings) : [self.reader(settings)]
+            try await self.moment == nil
+            ? DqliteBackupReader.all(in: settings, named: self.cluster) : [self.reader(settings)]
         var sections: [String] = []
         for backup in all {
             let moments = backup.moments
             var text = "Cluster \(Terminal.safe(backup.cluster))\n  moments  \(moments.count)\n"
             text += "  oldest   \(moments[0])\n  newest   \(moments[moments.count - 1])\n"
+            text += "  history  \(Terminal.safe(backup.historyName))\n"
+            if let last = try await backup.lastEntry() { text += "  entry    index \(last.index), term \(last.term)\n" }
+            for branch in backup.branches {
+                text +=
+                    "  branch   \(Terminal.safe(branch.historyName)), up to \(branch.moments.last?.description ?? "")\n"
+            }
             for gap in backup.gaps { text += "  missing  after \(gap.after), before \(gap.before)\n" }
             for (earlier, moment) in zip(backup.timeline, backup.timeline.dropFirst()) {
                 if let since = moment.holeSince { text += "  hole     from \(since) to \(moment.time)\n" }

@@ -23,7 +23,9 @@ struct OperatorTests {
             #expect(try await node.run(status + ["--format", "json"]).output.contains(sizes))
             let row = "\nshop      \(pages * 4).0 KiB  \(free * 4).0 KiB\n"
             #expect(try await node.run(list + ["--sizes"]).output.hasSuffix(row))
-            #expect(try await node.run(status).output.contains(row + "\nDatabases: shop\n"))
+            #expect(
+                try await node.run(status).output.replacing(/Cluster: \d+-\w+, with SQLite 3.*\n/, with: "ID ")
+                    .contains(row + "\nID Databases: shop\n"))
         }
     }
 

@@ -61,7 +61,11 @@ struct ClusterSurvey: Sendable {
         let cluster = self.best?.report.clusterNumber ?? 0
         return self.answers.first { answer in
             let number = answer.report.clusterNumber
-            return answer.report.serverID == member.serverID
+            // A node with a damaged identity does not know its ID.
+            let isNameless = answer.report.waiting && answer.report.serverID == 0
+            return
+                (isNameless
+                ? answer.address == DqliteAddress(member.address) : answer.report.serverID == member.serverID)
                 && (number == cluster || number == 0 || cluster == 0)
         }
     }
@@ -88,12 +92,29 @@ struct ClusterSurvey: Sendable {
             .map(\.address.description)
         status.members = best.report.members.map { self.member($0, best.report) }
         let reports = best.report.members.map { self.answer(of: $0)?.report }
-        let differences = DefinitionDifferences(of: reports.compactMap { $0 }, reporter?.report.databases ?? [])
-        for case (let position, let report?) in reports.enumerated() {
+        let differences = DefinitionDifferences(
+            of: reports.compactMap { $0 }.filter { !$0.waiting }, reporter?.report.databases ?? [])
+        for case (let position, let report?) in reports.enumerated() where !report.waiting {
+            status.members[position].warnings = report.warnings + Self.differences(of: report, from: best.report)
             status.members[position].definitionWarnings = differences.warnings(about: report)
         }
+        status.clusterID = reports.compactMap { $0?.clusterID }.first { !$0.isEmpty }
         status.summary = status.leader == nil ? self.summaryWithoutLeader(status) : Self.summary(status)
         return status
+    }
+
+    /// Returns the differences between two nodes that would otherwise show only after a failover.
+    private static func differences(of report: NodeReport, from best: NodeReport) -> [String] {
+        var warnings: [String] = []
+        if !report.sqliteVersion.isEmpty, !best.sqliteVersion.isEmpty, report.sqliteVersion != best.sqliteVersion {
+            warnings.append(
+                "it has SQLite \(report.sqliteVersion), but \(best.address) has \(best.sqliteVersion); change no "
+                    + #"schema until all have the same, and see "Upgrade SQLite" in docs/upgrading.md"#)
+        }
+        if best.continuousBackup != nil, report.continuousBackup == nil {
+            warnings.append("it would store no continuous backup as the leader; give all nodes the same --backup-to")
+        }
+        return warnings
     }
 
     private func continuousBackup(_ best: NodeReport) -> DqliteClusterStatus.ContinuousBackup? {
@@ -125,6 +146,7 @@ struct ClusterSurvey: Sendable {
             (member.version, member.failureDomain, member.weight) = (
                 report.programVersion, report.failureDomain, report.weight
             )
+            if !report.sqliteVersion.isEmpty { member.sqliteVersion = report.sqliteVersion }
             if report.diskSize > 0 { (member.freeDiskSpace, member.diskSize) = (report.diskFree, report.diskSize) }
             if !report.tlsMode.isEmpty {
                 (member.tlsMode, member.certificateExpiry) = (report.tlsMode, report.certificateExpiry)

@@ -61,7 +61,10 @@ public struct DqliteCluster: Sendable {
         }
         if Task.isCancelled { throw DqliteError(.cancelled) }
         if let status = survey.status { return status }
-        let causes = self.addresses.map { "\n  \($0): \(survey.failures[$0] ?? "it is not in a cluster yet")" }
+        let causes = self.addresses.map { address in
+            let wait = survey.answers.first { $0.address == address && $0.report.waiting }?.report.problem
+            return "\n  \(address): \(survey.failures[address] ?? wait ?? "it is not in a cluster yet")"
+        }
         let summary = survey.isDenied ? "the cluster does not admit this client" : "no member of a cluster responds"
         throw DqliteError(.connectFailed, reason: summary + causes.joined())
     }

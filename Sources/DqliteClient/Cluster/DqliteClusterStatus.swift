@@ -37,6 +37,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var lastContact: Duration?
         /// The version of the member's program.
         public var version: String?
+        /// The version of the member's SQLite.
+        public var sqliteVersion: String?
         /// The free space on the disk of the member's data directory, in bytes.
         public var freeDiskSpace: UInt64?
         /// The size of that disk, in bytes.
@@ -55,6 +57,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         /// Human-readable differences between the member's functions, collations, and modules and those that the
         /// databases need or other members have. See `docs/functions.md`.
         public var definitionWarnings: [String] = []
+        /// Human-readable mistakes that do not stop the member yet, such as another SQLite than the leader has.
+        public var warnings: [String] = []
         public var failureDomain: UInt64?
         public var weight: UInt64?
 
@@ -88,6 +92,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var error: String?
     }
 
+    /// The ID of the cluster, which names its backups, or `nil` if the nodes are too old to report it.
+    public var clusterID: String?
     /// The members, in the order in which they joined.
     public var members: [Member] = []
     /// The ID of the leader, or `nil` if the caller has reached none that serves clients.

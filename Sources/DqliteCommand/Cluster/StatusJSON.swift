@@ -31,6 +31,8 @@ struct StatusJSON: Encodable {
         let definitionWarnings: [String]?
         let failureDomain: UInt64?
         let weight: UInt64?
+        let sqliteVersion: String?
+        let warnings: [String]?
     }
 
     struct Database: Encodable {
@@ -55,6 +57,7 @@ struct StatusJSON: Encodable {
 
     var healthy = false
     var summary: String
+    var cluster: String?
     var leader: String?
     var tolerableFailures = 0
     var version: Int?
@@ -79,8 +82,10 @@ struct StatusJSON: Encodable {
                 tlsMode: member.tlsMode, certificateExpiry: member.certificateExpiry,
                 securityWarning: member.securityWarning,
                 definitionWarnings: member.definitionWarnings.isEmpty ? nil : member.definitionWarnings,
-                failureDomain: member.failureDomain, weight: member.weight)
+                failureDomain: member.failureDomain, weight: member.weight, sqliteVersion: member.sqliteVersion,
+                warnings: member.warnings.isEmpty ? nil : member.warnings)
         }
+        self.cluster = status.clusterID
         self.databases = status.databases.map(Database.init)
         self.continuousBackup = status.continuousBackup.map { backup in
             ContinuousBackup(

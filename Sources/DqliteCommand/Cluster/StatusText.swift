@@ -28,7 +28,8 @@ extension DqliteClusterStatus {
         var text = (isTerminal ? Terminal.narrowTables(header, rows, key: 1) : Terminal.table(header, rows)) + "\n"
         if !self.databases.isEmpty { text += Self.table(of: self.largestDatabases, isTerminal: isTerminal) + "\n" }
         let names = isTerminal && !self.databases.isEmpty ? [] : ["Databases: \(self.databaseNames)"]
-        let lines = (self.memberNotes + self.backupNotes + notes + names + [self.summary]).map(Terminal.safe)
+        let lines = [self.identity, self.memberNotes, self.backupNotes, notes, names, [self.summary]].joined().map(
+            Terminal.safe)
         return text + lines.flatMap { isTerminal ? Terminal.wrapped($0) : [$0] }.map { $0 + "\n" }.joined()
     }
 
@@ -59,12 +60,17 @@ extension DqliteClusterStatus {
         return others > 0 ? names + ", and \(others) more" : names
     }
 
+    private var identity: [String] {
+        let versions = Set(self.members.compactMap(\.sqliteVersion)).sorted().joined(separator: " and ")
+        return self.clusterID.map { ["Cluster: \($0), with SQLite \(versions)"] } ?? []
+    }
+
     private var memberNotes: [String] {
         var lines: [String] = []
         for member in self.members {
             if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
             if let warning = member.securityWarning { lines.append("\(member.address) warns: \(warning).") }
-            lines += member.definitionWarnings.map { "\(member.address) warns: \($0)." }
+            lines += (member.warnings + member.definitionWarnings).map { "\(member.address) warns: \($0)." }
             if let mode = member.tlsMode, mode != "require" {
                 lines.append("\(member.address) still accepts plain text (--tls-mode \(mode)).")
             }

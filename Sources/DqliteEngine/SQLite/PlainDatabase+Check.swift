@@ -10,12 +10,19 @@ extension PlainDatabase {
     ///     indexes of the tables that need them.
     ///   - mayBeReplaced: Returns whether the application may have its own definition with a name of SQLite. The
     ///     default accepts the names that a newer SQLite has taken.
+    /// - Returns: The difference, if the file is sound but this version of SQLite reads it differently than its author.
+    @discardableResult
     package static func check(
         _ path: String, interruption: Interruption, definitions: Definitions = .none,
         mayBeReplaced: ((DefinitionKey) -> Bool)? = nil
-    ) throws(EngineError) {
-        try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
-            .check(mayBeReplaced: mayBeReplaced)
+    ) throws(EngineError) -> String? {
+        let database = try PlainDatabase(
+            path, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
+        do throws(EngineError) { try database.check(mayBeReplaced: mayBeReplaced) } catch {
+            guard let difference = database.newerSchema(causing: error) else { throw error }
+            return difference
+        }
+        return database.staleness
     }
 
     /// Throws an error if the database is empty, shortened, or damaged.
@@ -82,10 +89,16 @@ extension PlainDatabase {
     ///
     /// - Returns: The reason why SQLite cannot evaluate the schema, or `nil` if the check is complete.
     private func obstacle(to check: String) throws(EngineError) -> String? {
+        var computed: [String]?
         do throws(EngineError) {
             try self.forEachRow(of: check) { row throws(EngineError) in
                 // A violated constraint looks like "NULL value in t.a" or "non-INTEGER value in t.a".
                 if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
+                computed = computed ?? (try? self.computedIndexes()) ?? []
+                if !row.hasPrefix("***"), let index = computed?.first(where: { row.hasSuffix(" index " + $0) }) {
+                    self.staleIndexes.insert(index)
+                    return
+                }
                 let line = row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""
                 let problem = line.replacingControls(with: " ")
                 let cause = self.definitions.isEmpty ? "" : ", or it was written with other functions or collations"

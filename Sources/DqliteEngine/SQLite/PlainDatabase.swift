@@ -30,6 +30,8 @@ package final class PlainDatabase {
     var uncheckedTables: Set<String> = []
     /// The names of SQLite that ``check(mayBeReplaced:)`` had to do without.
     var doubtedNames: Set<DefinitionKey> = []
+    /// The indexes whose values ``check(mayBeReplaced:)`` has computed differently than their author.
+    var staleIndexes: Set<String> = []
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
     init(

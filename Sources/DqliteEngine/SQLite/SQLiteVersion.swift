@@ -2,7 +2,13 @@ internal import CDqliteSQLite
 internal import DqliteProtocol
 
 /// The SQLite versions that the engine can use.
-enum SQLiteVersion {
+package enum SQLiteVersion {
+    /// The version of the library that the process has loaded, such as "3.45.3".
+    package static var running: String { self.text(sqlite3_libversion_number()) }
+
+    /// The end of a message about a difference between two versions.
+    static let advice: String = #"see "Upgrade SQLite" in docs/upgrading.md"#
+
     /// The oldest version that the project is tested with. The engine accepts all later versions that pass its
     /// ``SelfTest``.
     static let minimum: Int32 = 3_040_000
@@ -37,7 +43,7 @@ enum SQLiteVersion {
         if !isThreadSafe { throw self.rejection("SQLite \(self.text(running)) was built without thread support") }
     }
 
-    private static func text(_ version: Int32) -> String {
+    static func text(_ version: Int32) -> String {
         "\(version / 1_000_000).\(version / 1000 % 1000).\(version % 1000)"
     }
 

@@ -13,6 +13,13 @@ extension StatementRunner {
         if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.errorOfBystander }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
         error.mayQuote = error.message != code.text && self.connection?.isForeign(error.message) == true
+        if code.value == SQLITE_CORRUPT | 3 << 8 {
+            error.message +=
+                ": an index does not match its table, perhaps because another version of SQLite has built it; "
+                + "run REINDEX, and \(SQLiteVersion.advice)"
+        } else if error.isMalformedSchema {
+            error.message += "; it may need a newer SQLite than \(SQLiteVersion.running); \(SQLiteVersion.advice)"
+        }
         if code.primary == SQLITE_ERROR, let missing = self.connection?.missingDefinition {
             error.awaitsDefinition = missing.isTemporary
             // With this code, clients repeat a local read on the leader, which may have the definition.

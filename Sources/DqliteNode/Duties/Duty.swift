@@ -26,7 +26,7 @@ struct Duty: Sendable {
         } catch {
             guard !Task.isCancelled else { return logger.trace("A background task was canceled") }
             let failure = DqliteNodeError(.engine, error)
-            if !failure.lacksSpace {
+            if failure.reaction == .stop {
                 logger.error("A background task has failed; stopping the node", metadata: ["error": "\(error)"])
             }
             state.fail(failure)

@@ -1,3 +1,4 @@
+import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
@@ -5,6 +6,33 @@ import Logging
 
 /// Prepares a directory for a member. The methods block on disk I/O.
 extension DataDirectory {
+    /// Throws an error if a new node would start empty beside data that its operator expects it to serve (rule 77).
+    static func checkIsForNode(_ path: String, logger: Logger) throws(DqliteNodeError) {
+        let names: [String] = ((try? Files.names(in: path)) ?? []).sorted()
+        guard !names.contains(where: ["identity", "log", "importing", "damaged", "damaged-moving"].contains) else {
+            return
+        }
+        for name in names {
+            let content: String
+            switch name {
+            case "metadata1", "metadata2":
+                content = #"the data of C dqlite; see "Move from C dqlite" in docs/upgrading.md"#
+            case BackupFolder.list, "incomplete.txt":
+                content = #"a backup; create a data directory from it with "dqlite import --all""#
+            case "raft.db", "PG_VERSION": content = "the data of another program; use an empty directory"
+            default: continue
+            }
+            throw DqliteNodeError(.dataDirectory, "\(path) has the file \(name), so it contains \(content)")
+        }
+        let others = names.filter {
+            !$0.hasPrefix(".") && !["lock", "lost+found", "identity.new", "databases"].contains($0)
+        }
+        guard !others.isEmpty else { return }
+        logger.warning(
+            #"This node starts without databases, and ignores the files in its directory; "dqlite import" adds one"#,
+            metadata: ["file.path": "\(path)", "files": "\(others.prefix(5).joined(separator: ", "))"])
+    }
+
     /// Throws an error if the directory belongs to another node.
     func check(belongsTo id: UInt64) throws(DqliteNodeError) {
         guard let identity = try self.identity(), identity.nodeID != id else { return }

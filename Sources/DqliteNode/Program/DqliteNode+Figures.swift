@@ -8,6 +8,12 @@ extension DqliteNode {
         try? await self.member.withLock { $0 }?.reporter.report(countsFreePages: false)
     }
 
+    /// Returns the status also while the node has no member, because an alert ends if its metric disappears.
+    func reportForMetrics() async -> NodeReport? {
+        if let report = await self.report() { return report }
+        return try? await blocking { self.outage.report() }
+    }
+
     /// Returns the gauges about sessions, which the report of the node does not contain.
     func figuresOfSessions() async -> [Figure] {
         guard let storage = self.clients.withLock({ $0 })?.storage,
@@ -31,7 +37,7 @@ extension DqliteNode {
     }
 
     /// Passes the figures to swift-metrics every second. Runs until the task is canceled.
-    func publishFigures() async throws {
+    func publishFigures() async {
         // Reports are not free, and without a backend, nobody reads them.
         guard !(MetricsSystem.factory is NOOPMetricsHandler) else { return }
         var gauges: [[String?]: Gauge] = [:]
@@ -39,7 +45,7 @@ extension DqliteNode {
         defer { for gauge in gauges.values { gauge.destroy() } }
         while true {
             var ended = gauges
-            if let report = await self.report() {
+            if let report = await self.reportForMetrics() {
                 for figure in Figure.all + (await self.figuresOfSessions()) {
                     for (member, value) in figure.samples(report) {
                         let key = [figure.label, member]
@@ -51,7 +57,7 @@ extension DqliteNode {
                 }
             }
             for key in ended.keys { gauges.removeValue(forKey: key)?.destroy() }
-            try await Task.sleep(for: .seconds(1))
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }
 }

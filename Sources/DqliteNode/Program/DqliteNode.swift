@@ -41,6 +41,7 @@ public final class DqliteNode: Service {
     private let space: SpaceWait
     let loadedDefinitions: LoadedDefinitions
     private let security: NodeSecurity?
+    let outage: Outage
 
     /// Creates a node without starting it.
     ///
@@ -55,8 +56,9 @@ public final class DqliteNode: Service {
         (self.security, self.loadedDefinitions) = (NodeSecurity(fitting), LoadedDefinitions(fitting))
         self.schedule = BackupSchedule(fitting.backups, logger: self.logger)
         self.space = SpaceWait(fitting, logger: self.logger)
+        self.outage = Outage(fitting, self.security, logger: self.logger)
         self.replacement = DataReplacement(
-            fitting, space: self.space, peers: PeerClient(fitting, self.security?.credentials), logger: self.logger)
+            fitting, peers: PeerClient(fitting, self.security?.credentials), logger: self.logger)
     }
 
     /// Waits until the node is ready, and returns the address on which it listens. If the configured port is zero, the
@@ -107,6 +109,7 @@ public final class DqliteNode: Service {
         let address = try await self.resolvedAddress()
         // Probes get responses while the node recovers its databases or waits for a repair.
         let http = try await HTTPServer.start(for: self, tasks: tasks)
+        _ = tasks.start { await self.publishFigures() }
         do {
             try await self.serve(at: address, backingUpTo: storage)
         } catch {
@@ -120,6 +123,7 @@ public final class DqliteNode: Service {
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
         var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
+        try await blocking { try DataDirectory.checkIsForNode(self.configuration.dataDirectory, logger: self.logger) }
         // After damage, the node starts again with an empty directory, and after a lack of space with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
@@ -128,16 +132,34 @@ public final class DqliteNode: Service {
             let damage: Damage?
             do {
                 damage = try await self.serve(in: directory, at: &place, founders, storage)
-            } catch let error as DqliteNodeError where error.damage != nil {
-                try await self.replacement.recallMembers(fromLog: directory.log)
-                let hasLeader = try await self.replacement.waitForLeader(after: error, as: place.id, founders)
-                damage = hasLeader ? error.damage.map { Damage(problem: $0) } : nil
-            } catch let error as DqliteNodeError where error.lacksSpace && (place.hasRun || wasReplacingData) {
-                if await self.space.wait(after: error, in: directory) { continue }
-                return
+            } catch let error as DqliteNodeError {
+                switch error.reaction {
+                case .replaceData(let problem):
+                    try await self.replacement.recallMembers(fromLog: directory.log)
+                    let reason = "it waits for a leader to replace its damaged data: \(problem)"
+                    let hasLeader = try await self.outage.announce(reason, as: place.id, at: place.address) {
+                        try await self.replacement.waitForLeader(after: error, as: place.id, founders)
+                    }
+                    damage = hasLeader ? Damage(problem: problem) : nil
+                case .waitForSpace where place.hasRun || wasReplacingData:
+                    if try await self.waitForSpace(after: error, in: directory, at: place) { continue }
+                    return
+                case .waitForSpace, .stop: throw error
+                }
             }
             guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
-            guard try await self.replacement.setAside(damage, in: directory) else { return }
+            while let error = try await self.replacement.setAside(damage, in: directory) {
+                guard try await self.waitForSpace(after: error, in: directory, at: place) else { return }
+            }
+        }
+    }
+
+    /// Returns `false` if the service has ended first.
+    private func waitForSpace(after error: any Error, in directory: DataDirectory, at place: Place) async throws -> Bool
+    {
+        let reason = "it waits for disk space, because its files cannot grow: \(error)"
+        return try await self.outage.announce(reason, as: place.id, at: place.address) {
+            await self.space.wait(after: error, in: directory)
         }
     }
 
@@ -174,6 +196,9 @@ public final class DqliteNode: Service {
                 listChecksum: founders?.checksum ?? 0)
             (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
             node.secret?.previous = self.configuration.previousSecret
+            let original = OriginalNode(
+                directory: directory, peers: PeerClient(self.configuration, self.security?.credentials))
+            let former = try await original.checkBeforeStart(of: node)
             let member = try await self.startMember(node, in: directory, founders, metrics, isFirst: !place.hasRun)
             place = Place(address: channel.localAddress ?? socketAddress, id: id, hasRun: true)
             self.member.withLock { $0 = member }
@@ -181,18 +206,23 @@ public final class DqliteNode: Service {
             self.clients.withLock { $0 = clients }
             listener.serve(clients, on: channel)
             await member.tasks.run {
-                // Unlike the other duties, this one continues while the node shuts down.
+                var duties = [
+                    Duty(name: "original", isVital: true) { try await original.watch(from: former, member.membership) }
+                ]
                 if let storage {
+                    duties.append(Duty(name: "backup access") { try await member.backup.checkAccess(to: storage) })
+                    // Unlike the other duties, this one continues while the node shuts down.
                     let duty = Duty(name: "continuous backup") { try await member.backup.run(with: storage) }
                     _ = member.tasks.start { await duty.run(member.state, self.logger) }
                 }
-                await self.serve(member, clients, at: bound)
+                await self.serve(member, clients, at: bound, with: duties)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
                 if member.state.current.failure == nil {
                     if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
                     await member.changes.stepDown()
                 }
                 if let storage { await member.backup.checkAsFollower(in: storage) }
+                self.outage.begin(after: member)
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
                 await self.shutDown(socket, connections)
@@ -203,14 +233,15 @@ public final class DqliteNode: Service {
             clients.localLinks.closeAll()
             self.replacement.remember(member.driver.view.configuration)
             let state = member.state.current
-            // A lack of space, in the log or elsewhere, must hide no other failure.
-            if let error = member.log.failure, error != .closed,
-                error.isDamage || (state.failure?.lacksSpace ?? error.lacksSpace)
+            var failure = state.failure
+            // The log can also fail after Raft has stopped. If nothing else has, no response depends on it.
+            if let late = member.log.failure.flatMap({ $0 == .closed ? nil : DqliteNodeError(log: $0) }),
+                failure != nil || late.reaction != .stop
             {
-                throw DqliteNodeError(.engine, "cannot use the log", error)
+                failure = late.after(failure)
             }
-            guard var failure = state.failure else { return state.mayReplaceData ? state.damage : nil }
-            failure.message = "the node has stopped: \(failure)"
+            guard var failure else { return state.mayReplaceData ? state.damage : nil }
+            if failure.reaction == .stop { failure.message = "the node has stopped: \(failure)" }
             throw failure
         } catch {
             await socket.close()
@@ -219,7 +250,7 @@ public final class DqliteNode: Service {
     }
 
     /// Serves until the service shuts down, the task is canceled, or the node fails.
-    private func serve(_ member: Member, _ clients: NodeState, at bound: DqliteAddress) async {
+    private func serve(_ member: Member, _ clients: NodeState, at bound: DqliteAddress, with duties: [Duty]) async {
         if member.wouldCreateCluster {
             self.logger.warning(
                 "If this node lost its data, it would create another cluster; start all members with --members")
@@ -229,19 +260,23 @@ public final class DqliteNode: Service {
         let enrollment = Duty(name: "enrollment", isVital: true) {
             try await member.enrollment.enter()
             try Task.checkCancellation()
-            self.logger.info("Serving", metadata: ["dqlite.node": "\(clients.id)", "server.address": "\(bound)"])
+            self.logger.info(
+                "Serving",
+                metadata: [
+                    "dqlite.node": "\(clients.id)", "server.address": "\(bound)",
+                    "dqlite.cluster": "\(member.greeter.cluster?.description ?? "")",
+                ])
             self.readiness.succeed(bound)
         }
-        let metrics = Duty(name: "metrics") { try await self.publishFigures() }
         await withDiscardingTaskGroup { group in
-            for duty in [enrollment, metrics] + member.duties(for: clients) {
+            for duty in [enrollment] + duties + member.duties(for: clients) {
                 group.addTask { await duty.run(member.state, self.logger) }
             }
             _ = try? await cancelWhenGracefulShutdown { try await member.state.wait(until: { $0.mustEnd }) }
             group.cancelAll()
         }
         // A damaged log is reported together with its repair, and a full disk together with the wait for space.
-        if let failure = member.state.current.failure, member.log.damage == nil, !failure.lacksSpace {
+        if let failure = member.state.current.failure, failure.reaction == .stop {
             self.logger.critical("The node has failed", metadata: ["error": "\(failure)"])
         }
     }

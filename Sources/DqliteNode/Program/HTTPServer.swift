@@ -69,15 +69,15 @@ final class HTTPServer: Sendable {
 
     private func page(for request: HTTPRequestHead) async -> Page {
         guard request.method == .GET || request.method == .HEAD else { return (.methodNotAllowed, "use GET\n") }
-        let notRunning: Page = (.serviceUnavailable, "this node is starting, stopping, or waiting for a repair\n")
+        let notRunning: Page = (.serviceUnavailable, "this node does not serve: \(self.node.outage.reason)\n")
         switch request.uri.prefix(while: { $0 != "?" }) {
         case "/livez": return (.ok, "ok\n")
         case "/readyz":
             guard let member = self.node.member.withLock({ $0 }) else { return notRunning }
             return await member.reporter.obstacleToReadiness().map { (.serviceUnavailable, $0 + "\n") } ?? (.ok, "ok\n")
         case "/metrics":
-            guard let metrics = self.node.clients.withLock({ $0 })?.metrics, let report = await self.node.report()
-            else { return notRunning }
+            guard let report = await self.node.reportForMetrics() else { return notRunning }
+            let metrics = self.node.clients.withLock { $0 }?.metrics
             return (.ok, PrometheusText(report, metrics, sessions: await self.node.figuresOfSessions()).text)
         default: return (.notFound, "this node serves /livez, /readyz, and /metrics\n")
         }

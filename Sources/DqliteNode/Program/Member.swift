@@ -75,12 +75,7 @@ final class Member: Sendable {
         let transport = PeerTransport(
             greeter: greeter, group: PeerEventLoop.group, dial: peers.dialPeer, logger: logger)
         let clusterLog = ClusterLog(start.configurations.last?.configuration, logger: logger)
-        var delegate = RaftDriver.Delegate(self.snapshots) { error in
-            // Raft passes on only the words of a failed log.
-            var error = error
-            if log.failure?.lacksSpace == true { error.lacksSpace = true }
-            failed(error)
-        }
+        var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
         delegate.viewChanged = { view in
             state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
             clusterLog.changed(view)
@@ -150,8 +145,7 @@ final class Member: Sendable {
             switch event {
             case .damaged(let database, let problem): repairer?.found(problem, in: DatabaseKey(database))
             case .failed(let error):
-                // Keep only the words, because no error of one database may cost the node its other data (rule 45).
-                state.fail(DqliteNodeError(.engine, DqliteNodeError(.engine, "the storage has failed", error).message))
+                state.fail(DqliteNodeError(.engine, "the storage has failed: \(error.message)", cause: .database))
             default: engineLog.record(event)
             }
         }
@@ -179,7 +173,9 @@ final class Member: Sendable {
     }
 
     func makeSaver(for clients: NodeState) -> DatabaseSaver {
-        DatabaseSaver(cluster: self.driver, dumps: clients.dumps, storage: clients.storage, engines: self.engines)
+        DatabaseSaver(
+            cluster: self.driver, dumps: clients.dumps, storage: clients.storage, engines: self.engines,
+            logger: self.surroundings.logger)
     }
 
     /// Returns the work that runs while the member serves, besides its enrollment.

@@ -20,7 +20,7 @@ struct MemberState: Equatable, Sendable {
     var removal: Removal?
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
-    /// The first reason why the node has failed.
+    /// The reason that counts, if the node has failed.
     var failure: DqliteNodeError?
 
     /// Whether the member has to stop before its service does.
@@ -57,12 +57,5 @@ struct Removal: Equatable, Sendable {
 
 extension Watchers<MemberState> {
     /// Stops the node for a reason. Call this on any thread.
-    ///
-    /// The first reason counts, unless it is a lack of space. The node survives that, so it must hide no other reason,
-    /// such as a failed sync (rule 20).
-    func fail(_ reason: DqliteNodeError) {
-        self.change { state in
-            if state.failure.map({ $0.lacksSpace && !reason.lacksSpace }) ?? true { state.failure = reason }
-        }
-    }
+    func fail(_ reason: DqliteNodeError) { self.change { $0.failure = reason.after($0.failure) } }
 }

@@ -124,19 +124,20 @@ struct BackupScheduleTests {
 
     @Test func failureIsReportedAndDeletesNothing() async throws {
         try await withTemporaryDirectoryAsync { path in
-            let schema = "CREATE TABLE t (a); CREATE INDEX i ON t (a) WHERE a LIKE 'a%'"
+            let schema = "CREATE TABLE t (a)"
             let folder = try await Self.prepare(path, [("bad", schema), ("good", schema)])
             for _ in 1...2 {
                 try await Self.withScheduledNode(in: path) { try await Self.wait(for: "Saved a backup", in: $1) }
                 try Self.age(in: folder, hours: 25)
             }
             let before = try Self.backups(in: folder).map { try RecordedCluster.files(in: folder + "/" + $0) }
-            // With this setting, SQLite omits the row from the index.
+            try FileManager.default.createDirectory(
+                atPath: folder + "/incomplete-1/bad.db", withIntermediateDirectories: true)
             let insert = "INSERT INTO t VALUES ('Ada')"
-            try await Self.prepare(path, [("bad", "PRAGMA case_sensitive_like = ON; " + insert), ("good", insert)])
+            try await Self.prepare(path, [("bad", insert), ("good", insert)])
             try await Self.withScheduledNode(in: path) { node, log in
                 let error = try await Self.wait(for: "Cannot save a backup; retrying later", in: log, key: "error")
-                #expect(error.hasPrefix("cannot save 1 of 2 databases, such as \"bad\"") && error.contains("REINDEX"))
+                #expect(error.hasPrefix("cannot save 1 of 2 databases, such as \"bad\"") && error.contains("directory"))
                 #expect(try #require(node.node.schedule.lastAge) >= .seconds(24 * 3600))
             }
             #expect(try Self.backups(in: folder).map { try RecordedCluster.files(in: folder + "/" + $0) } == before)

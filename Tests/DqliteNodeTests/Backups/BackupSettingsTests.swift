@@ -85,9 +85,9 @@ import Testing
             var settings = DqliteNodeConfiguration.S3()
             (settings.keysFile, settings.region) = (path + "/keys", "eu-west-1")
             #expect(try await S3Bucket("b", settings) { ["AWS_PROFILE": "backup"][$0] }.keys().id == "backup")
-            let error = #expect(throws: DqliteNodeError.self) {
-                try S3Bucket("b", settings) { ["AWS_PROFILE": "x"][$0] }
-            }
+            // The node starts, because a timer may still write the file.
+            let bucket = try S3Bucket("b", settings) { ["AWS_PROFILE": "x"][$0] }
+            let error = await #expect(throws: DqliteNodeError.self) { try await bucket.keys() }
             #expect(error?.message.hasPrefix("the profile \"x\" of") == true)
         }
     }

@@ -166,9 +166,9 @@ final class BackupSite: DqliteBackupStorage {
     }
 
     /// Compares the ledger of every moment that has it with plain SQLite. Returns the last transaction of each.
-    func checkAllMoments() async throws -> [Int] {
+    func checkAllMoments(of history: String? = nil) async throws -> [Int] {
         var (ledger, steps) = (try Ledger(path: self.path + "/plain.db"), [Int]())
-        let backup = try await DqliteBackupReader(self.settings)
+        let backup = try await DqliteBackupReader(self.settings, cluster: history)
         #expect(backup.gaps.isEmpty)
         for moment in backup.timeline {
             let backup = try backup.selecting(moment: moment.number)

@@ -11,7 +11,7 @@ import Testing
 
     /// Returns a history whose rounds are numbered from 1 on.
     private func history(_ labels: [Int64]) -> History {
-        History(cluster: "c", names: labels.enumerated().map { "history-c/rounds/1-\($0 + 1)-1-\($1)-0" })
+        History(label: "c", names: labels.enumerated().map { "history-c/rounds/1-\($0 + 1)-1-\($1)-0" })
     }
 
     /// Returns the true times of 100 rounds, and their labels. For some rounds, the clock is wrong by `error`.
@@ -68,5 +68,12 @@ import Testing
         }
         #expect(expired(idle: .zero) == [])
         #expect(expired(idle: settings.retention) == [1, 2])
+    }
+
+    @Test func momentBeforeAClockHasGoneBackFitsAllTimesUntilALaterLabel() {
+        // The second moment is from second 109, on a clock that is 12 seconds behind.
+        let time = DqliteBackupTime(milliseconds: 108_000)
+        #expect(self.history([100_000, 97000]).moments(at: time).map(\.number) == [1, 2])
+        #expect(self.history([100_000, 97000, 120_000]).moments(at: time).map(\.number) == [1, 2])
     }
 }

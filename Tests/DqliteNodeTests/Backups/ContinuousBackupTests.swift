@@ -129,7 +129,7 @@ struct ContinuousBackupTests {
         }
     }
 
-    @Test func oneRequestServesAllTenantsAndAnIdleClusterSendsNone() async throws {
+    @Test func oneRequestServesAllTenantsAndAnIdleClusterStoresNothing() async throws {
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) {
                 ($0.continuousBackup.sizes, $0.continuousBackup.interval) = (.init(), .seconds(3600))
@@ -148,7 +148,7 @@ struct ContinuousBackupTests {
                     await member.backup.status.storeChanges(within: .seconds(60))
                     #expect(site.requests.count { $0.method == "put" } == before + 1)
                 }
-                try await BackupSite.wait { site.requests.count { $0.method == "list" } == 2 }
+                try await BackupSite.wait { site.requests.count { $0.method == "list" } == 4 }
                 let count = site.requests.count
                 for _ in 0..<360 { await member.backup.status.storeChanges(within: .seconds(60)) }
                 #expect(site.requests.count == count)
@@ -308,7 +308,7 @@ struct ContinuousBackupTests {
                 try await cluster.start(1)
                 for _ in 0..<writes { try await client.execute("UPDATE item SET value = value || 'x'") }
                 site.state.withLock { $0.hangs = false }
-                try await BackupSite.wait { try await cluster.backup().error.contains("were copied or put back") }
+                try await BackupSite.wait { try await cluster.backup().error.contains("a restore needs --history") }
                 // The node must remember, although its log loses the evidence.
                 let log = try #require(cluster.node(1)?.member.withLock { $0 }?.log)
                 try await BackupSite.wait {
@@ -317,10 +317,11 @@ struct ContinuousBackupTests {
                 }
                 await cluster.stop(1)
                 try await cluster.start(1)
-                try await BackupSite.wait { try await cluster.backup().error.contains("were copied or put back") }
+                try await BackupSite.wait { try await cluster.backup().error.contains("a restore needs --history") }
                 await cluster.stop(1)
-                #expect(try await site.objects() == objects)
-                #expect(try await site.checkAllMoments().last == 10)
+                let folder = String(objects[0].prefix { $0 != "/" })
+                #expect(try await site.objects().filter { $0.hasPrefix(folder) } == objects)
+                #expect(try await site.checkAllMoments(of: folder).last == 10)
 
                 for name in objects { try await site.base.delete(name) }
                 try await cluster.start(1)

@@ -150,7 +150,7 @@ struct StoredBackupTests {
                 "3-7-3-70.1"
             ]
         let others = ["history-c/oldest/2", "history-c/rounds/.DS_Store", "history-cc/rounds/9-9-9-90-0"]
-        let history = History(cluster: "c", names: rounds.map { "history-c/rounds/" + $0 } + others)
+        let history = History(label: "c", names: rounds.map { "history-c/rounds/" + $0 } + others)
         #expect(history.moments.map(\.time.milliseconds) == [20, 30, 25, 60])
         // The round with the earlier time can have changes from after the wanted time.
         #expect(history.moments(at: DqliteBackupTime(milliseconds: 27)).map(\.number) == [2, 4])

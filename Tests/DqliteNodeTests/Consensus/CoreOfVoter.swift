@@ -95,7 +95,7 @@ final class CoreOfVoter {
             self.abandoned = actions.abandonsSnapshotsBefore
             self.hasReleasedSpare = self.hasReleasedSpare || actions.releasesSpare
             notices += actions.notices.map(Self.text)
-            if let failure = actions.failure { self.failures.append(failure) }
+            if let failure = actions.failure { self.failures.append(failure.message) }
         }
         return notices
     }

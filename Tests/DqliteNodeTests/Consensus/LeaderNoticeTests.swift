@@ -40,7 +40,7 @@ import Testing
         let leader = CoreOfVoter()
         leader.logFailure = error
         #expect(leader.run(seconds: 8) == [])
-        #expect(leader.failures == [error.description])
+        #expect(leader.failures == [DqliteNodeError(log: error).message])
     }
 
     /// A full disk can still have space for small entries.

@@ -20,7 +20,8 @@ import Testing
             let clients = try #require(node.clients.withLock { $0 })
             let storage = FakeStorage()
             let saver = DatabaseSaver(
-                cluster: clients.cluster, dumps: clients.dumps, storage: storage, engines: member.engines)
+                cluster: clients.cluster, dumps: clients.dumps, storage: storage, engines: member.engines,
+                logger: BackupSite.logger)
             // Each change falls between the moment of a copy and its check.
             for (version, change) in [(1, "REINDEX"), (2, "DROP TABLE folded; DROP TABLE collated")] {
                 try await clients.cluster.catchUp()

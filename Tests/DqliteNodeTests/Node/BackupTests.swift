@@ -1,3 +1,4 @@
+import DqliteClient
 import DqliteFraming
 import DqliteProtocol
 import Foundation
@@ -74,22 +75,22 @@ struct BackupTests {
         }
     }
 
-    @Test func damagedIndexDoesNotReplaceABackup() async throws {
+    @Test func staleIndexIsNamedWithItsRepair() async throws {
         try await Self.withShop { node, path in
             _ = try await node.opened { try await $0.exec("CREATE INDEX i ON t (a) WHERE a LIKE 'a%'") }
-            try await node.node.backup(database: "test", to: path + "/b.db")
-            let before = try RecordedCluster.files(in: path)
             // With this setting, SQLite omits the row from the index.
             try await node.opened {
                 try await $0.exec("PRAGMA case_sensitive_like = ON")
                 try await $0.exec("INSERT INTO t VALUES ('Ada')")
             }
-            let error = await #expect(throws: DqliteNodeError.self) {
-                try await node.node.backup(database: "test", to: path + "/b.db")
+            let ended = try await Self.backup(from: node.address, to: path + "/b.db")
+            #expect(ended.status == 0 && ended.errors.contains("the index \"i\"") && ended.errors.contains("REINDEX"))
+            try await TestServer.protobufEncoding.client(of: node.address) { client in
+                let error = await #expect(throws: DqliteError.self) {
+                    try await client.execute("DELETE FROM t WHERE a = 'Ada'")
+                }
+                #expect(error?.message?.contains("run REINDEX") == true)
             }
-            #expect(error?.code == .backup && error?.message.contains("missing from index i; REINDEX") == true)
-            #expect(try await Self.backup(from: node.address, to: path + "/b.db").status == 1)
-            #expect(try RecordedCluster.files(in: path) == before)
             _ = try await node.opened { try await $0.exec("REINDEX") }
             try await node.node.backup(database: "test", to: path + "/b.db")
             #expect(try PlainSQLite.rows(in: path + "/b.db", "PRAGMA integrity_check") == ["ok"])

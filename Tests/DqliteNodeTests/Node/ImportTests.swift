@@ -13,7 +13,7 @@ struct ImportTests {
     /// A table with an index, whose last page belongs to a large value. No page keeps an old copy of a row.
     private static let shop = """
         PRAGMA secure_delete = ON;
-        CREATE TABLE t (a); CREATE INDEX i ON t (substr(a, 1, 20));
+        CREATE TABLE t (a); CREATE INDEX i ON t (a);
         WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 500)
         INSERT INTO t SELECT x || ' owes 100' FROM c;
         INSERT INTO t VALUES (printf('%.20000c', 'x'));

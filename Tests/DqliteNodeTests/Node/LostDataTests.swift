@@ -66,6 +66,12 @@ private final class ByteLimit: ChannelInboundHandler {
             self.start()
         }
 
+        /// Gives this node a copy of another one's data directory.
+        func copyData(of other: Member) throws {
+            try FileManager.default.copyItem(
+                atPath: other.configuration.dataDirectory, toPath: self.configuration.dataDirectory)
+        }
+
         func stop() async {
             self.task?.cancel()
             _ = await self.task?.result
@@ -114,6 +120,10 @@ private final class ByteLimit: ChannelInboundHandler {
             seeds: members.map(\.configuration.address), database: "test")
         configuration.callTimeout = .seconds(60)
         try await DqliteClient.withClient(configuration: configuration, logger: Self.logger, body)
+    }
+
+    func status(_ members: [Member]) async throws -> DqliteClusterStatus {
+        try await DqliteCluster(members: members.map(\.configuration.address), logger: Self.logger).status()
     }
 
     func rows(_ client: DqliteClient) async throws -> [Int] {

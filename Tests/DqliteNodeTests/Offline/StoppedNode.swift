@@ -124,3 +124,10 @@ struct StoppedNode {
         "WITH RECURSIVE n (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n LIMIT \(count))"
     }
 }
+
+extension DqliteNode {
+    /// Returns the definitions that the database needs and the node lacks.
+    @discardableResult func importDatabase(_ name: String, from file: String) async throws -> [String] {
+        try await self.importDatabases([(name, file)])[0].missing
+    }
+}

@@ -170,8 +170,12 @@ final class PrintedCluster {
     }
 
     func connectToHTTP(of machine: Int) async throws -> NIOAsyncChannel<ByteBuffer, ByteBuffer> {
+        try await Self.connect(to: self.httpPort(machine))
+    }
+
+    private static func connect(to port: Int) async throws -> NIOAsyncChannel<ByteBuffer, ByteBuffer> {
         try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
-            .connect(host: "127.0.0.1", port: self.httpPort(machine)) { channel in
+            .connect(host: "127.0.0.1", port: port) { channel in
                 channel.eventLoop.makeCompletedFuture { try NIOAsyncChannel(copyingFrom: channel) }
             }
     }
@@ -179,7 +183,11 @@ final class PrintedCluster {
     /// Sends a line to the HTTP port of a node, and returns all that it responds, which is nothing if it is not
     /// running.
     func http(_ machine: Int, _ request: String) async throws -> String {
-        try await (try? self.connectToHTTP(of: machine))?.executeThenClose { inbound, outbound in
+        try await Self.http(port: self.httpPort(machine), request)
+    }
+
+    static func http(port: Int, _ request: String) async throws -> String {
+        try await (try? self.connect(to: port))?.executeThenClose { inbound, outbound in
             try await outbound.write(ByteBuffer(string: request + "\r\n\r\n"))
             var bytes: [UInt8] = []
             for try await part in inbound { bytes += part.readableBytesView.filter { $0 != 13 } }

@@ -198,7 +198,7 @@ EXPORT int posix_spawn(
     pid_t *process, const char *path, const posix_spawn_file_actions_t *actions, const posix_spawnattr_t *attributes,
     char *const arguments[], char *const variables[]) {
     if (!is_simulated()) return REAL(posix_spawn)(process, path, actions, attributes, arguments, variables);
-    if (world->is_alone) next_machine = free_machine();
+    if (world->is_alone && next_machine == 0) next_machine = free_machine();
     if (next_machine == 0) stop("call simulated_use_machine() before starting %s", path);
     world->starting = add_thread(next_machine);
     int code = REAL(posix_spawn)(process, path, actions, attributes, arguments, variables);

@@ -37,9 +37,7 @@ public struct DqliteNodeError: Error, Hashable, Sendable, CustomStringConvertibl
     public var code: Code
     /// A description of the problem and of its solution, in one line.
     public var message: String
-    /// The problem of a file, or `nil` if the error is not about damage.
-    var damage: String?
-    package var lacksSpace = false
+    var cause: Cause = .other
 
     package init(_ code: Code, _ message: String) {
         self.code = code

@@ -84,8 +84,7 @@ package struct BackupFolder: Sendable {
     /// Adds the list of the databases to the folder with their files.
     static func writeList(of databases: [String], in folder: String, as name: String = Self.list) throws {
         let lines = databases.map { "\(Self.fileName(of: $0))\t\(Self.escaped($0))\n" }
-        try Files.create(folder + "/" + name, with: Array(lines.joined().utf8))
-        try Files.syncDirectory(folder)
+        try Files.replace(folder + "/" + name, with: Array(lines.joined().utf8))
     }
 
     /// Returns the databases of a complete backup, with the paths of their files.

@@ -1,4 +1,5 @@
 import DqliteEngine
+import Logging
 
 /// Saves a copy of a database in a file, while clients use the database.
 struct DatabaseSaver: Sendable {
@@ -6,6 +7,7 @@ struct DatabaseSaver: Sendable {
     let dumps: DumpPermits
     let storage: any Storage
     let engines: EngineSlot
+    let logger: Logger
 
     /// Saves all changes that were committed before the call. The file appears only when it is complete.
     func save(database: String, to path: String) async throws {
@@ -30,7 +32,9 @@ struct DatabaseSaver: Sendable {
         } catch let error as EngineError {
             throw DqliteNodeError(.engine, error.message)
         }
-        try await file.finish(checkingWith: definitions)
+        guard let difference = try await file.finish(checkingWith: definitions) else { return }
+        self.logger.warning(
+            "A saved database does not fit this version of SQLite", metadata: ["error": "\(difference)"])
     }
 }
 

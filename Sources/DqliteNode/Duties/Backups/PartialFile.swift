@@ -7,6 +7,8 @@ import DqliteFiles
 package final class PartialFile: Sendable {
     private let path: String
     private let file: OpenFile
+    /// On an SMB share, a lock on the file itself would keep SQLite from reading it.
+    private let lock: OpenFile
 
     /// Creates the file. Replaces an incomplete one that a crash has left behind.
     ///
@@ -17,17 +19,29 @@ package final class PartialFile: Sendable {
         try Self.checkCanReplace(path)
         try Self.checkIsNoOtherFile(path)
         try Self.checkCanReplace(temporaryPath)
-        let file = try Self.writing(path) { () throws(FileError) in try OpenFile(temporaryPath, [.create, .noLink]) }
-        // Another writer may have renamed or deleted the file since it was opened.
-        guard file.lockIfPossible(), file.isAt(temporaryPath) else {
+        let lock = try Self.writing(path) { () throws(FileError) in try OpenFile(path + ".writing", [.create, .noLink])
+        }
+        // Another writer may have deleted the file since it was opened.
+        guard lock.lockIfPossible(), lock.isAt(lock.path) else {
             throw DqliteNodeError(.backup, "another backup is being written to \(path)")
         }
-        try Self.writing(path) { () throws(FileError) in try file.resize(to: 0) }
-        (self.path, self.file) = (path, file)
+        do throws(DqliteNodeError) {
+            self.file = try Self.writing(path) { () throws(FileError) in
+                let file = try OpenFile(temporaryPath, [.create, .noLink])
+                try file.resize(to: 0)
+                return file
+            }
+        } catch {
+            try? Files.remove(lock.path)
+            throw error
+        }
+        (self.path, self.lock) = (path, lock)
     }
 
     /// Deletes the file if it is incomplete. Call this in any case.
-    package func discard() { if self.file.isAt(self.file.path) { try? Files.remove(self.file.path) } }
+    package func discard() {
+        for file in [self.file, self.lock] where file.isAt(file.path) { try? Files.remove(file.path) }
+    }
 
     /// Throws an error if a file of `size` bytes would fill the disk.
     ///
@@ -56,15 +70,21 @@ package final class PartialFile: Sendable {
     /// - Parameters:
     ///   - definitions: Those with which the indexes were built, as far as they are at hand.
     ///   - recorded: The titles of the definitions in the database's record, or `nil` if it is not known.
+    /// - Returns: A warning if this program's SQLite reads the file differently than its author.
     /// - Throws: ``DqliteNodeError``, or `CancellationError` if the task is canceled.
-    package func finish(with definitions: LoadedDefinitions = .none, recorded: Set<String>? = nil) async throws {
+    @discardableResult
+    package func finish(with definitions: LoadedDefinitions = .none, recorded: Set<String>? = nil) async throws
+        -> String?
+    {
         try await self.finish(checkingWith: try await blocking { try definitions.get() }, recorded: recorded)
     }
 
-    func finish(checkingWith definitions: Definitions, recorded: Set<String>? = nil) async throws {
+    @discardableResult
+    func finish(checkingWith definitions: Definitions, recorded: Set<String>? = nil) async throws -> String? {
         try await interruptible { interruption in
+            let difference: String?
             do throws(EngineError) {
-                try PlainDatabase.check(
+                difference = try PlainDatabase.check(
                     self.file.path, interruption: interruption, definitions: definitions
                 ) { recorded?.contains($0.description) ?? true }
             } catch {
@@ -80,6 +100,7 @@ package final class PartialFile: Sendable {
             } catch {
                 throw DqliteNodeError(.backup, error.description)
             }
+            return difference.map { "in \(self.path), \($0)" }
         }
     }
 

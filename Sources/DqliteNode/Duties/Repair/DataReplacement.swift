@@ -16,15 +16,13 @@ final class DataReplacement: Sendable {
     private let id: (configured: UInt64?, fallback: UInt64)
     private let address: String
     private let addressesToJoin: [String]
-    private let space: SpaceWait
     private let peers: PeerClient
     private let logger: Logger
     private let formerMembers = Mutex<[String]>([])
 
-    init(_ configuration: DqliteNodeConfiguration, space: SpaceWait, peers: PeerClient, logger: Logger) {
+    init(_ configuration: DqliteNodeConfiguration, peers: PeerClient, logger: Logger) {
         (self.id, self.address) = ((configuration.id, configuration.defaultID), configuration.ownAddress)
         (self.addressesToJoin, self.peers, self.logger) = (configuration.start.addressesToJoin, peers, logger)
-        self.space = space
     }
 
     /// The addresses of the members, as the node knew them before it found damage.
@@ -119,16 +117,16 @@ final class DataReplacement: Sendable {
         return hasLeader != nil
     }
 
-    /// Moves the data aside, so that the node starts empty. Returns `false` if the service has ended first.
-    func setAside(_ damage: Damage, in directory: DataDirectory) async throws -> Bool {
-        while case .failure(let error) = try await blocking({ Result { try directory.setAside(damage) } }) {
+    /// Moves the data aside, so that the node starts empty. Returns the error if that needs more disk space.
+    func setAside(_ damage: Damage, in directory: DataDirectory) async throws -> (any Error)? {
+        if case .failure(let error) = try await blocking({ Result { try directory.setAside(damage) } }) {
             guard error.isLackOfSpace else {
                 throw DqliteNodeError.damage(.dataDirectory, "\(damage.problem), and the repair has failed: \(error)")
             }
-            guard await self.space.wait(after: error, in: directory) else { return false }
+            return error
         }
         self.logger.warning(
             "Moved this node's data aside; receiving a fresh copy", metadata: ["file.path": "\(directory.damaged)"])
-        return true
+        return nil
     }
 }

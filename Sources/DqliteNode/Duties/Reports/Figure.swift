@@ -9,9 +9,11 @@ struct Figure: Sendable {
     let samples: @Sendable (NodeReport) -> [Sample]
 
     /// Defines a figure about the node. It is absent while `value` returns `nil`.
-    init(label: String, _ help: String, value: @escaping @Sendable (NodeReport) -> Double?) {
+    ///
+    /// - Parameter always: Whether a node also knows the value while its files are closed.
+    init(label: String, _ help: String, always: Bool = false, value: @escaping @Sendable (NodeReport) -> Double?) {
         (self.label, self.help) = (label, help)
-        self.samples = { report in value(report).map { [(nil, $0)] } ?? [] }
+        self.samples = { report in (always || !report.waiting ? value(report) : nil).map { [(nil, $0)] } ?? [] }
     }
 
     /// Defines a figure about each member to which the node sends entries.
@@ -21,11 +23,15 @@ struct Figure: Sendable {
     }
 
     static let all: [Figure] = [
-        Figure(label: "dqlite_node_has_leader", "1 if the node knows a leader", value: { $0.leaderID != 0 ? 1 : 0 }),
-        Figure(label: "dqlite_node_is_leader", "1 if the node leads and serves clients", value: { $0.serving ? 1 : 0 }),
+        Figure(
+            label: "dqlite_node_has_leader", "1 if the node knows a leader", always: true,
+            value: { $0.leaderID != 0 ? 1 : 0 }),
+        Figure(
+            label: "dqlite_node_is_leader", "1 if the node leads and serves clients", always: true,
+            value: { $0.serving ? 1 : 0 }),
         Figure(
             label: "dqlite_node_has_problem", "1 if the node's data is damaged or outdated, or its log cannot grow",
-            value: { $0.problem.isEmpty ? 0 : 1 }),
+            always: true, value: { $0.problem.isEmpty ? 0 : 1 }),
         Figure(
             label: "dqlite_node_removed", "1 if the node knows that it was removed from the cluster",
             value: { $0.removed ? 1 : 0 }),
@@ -42,10 +48,10 @@ struct Figure: Sendable {
         Figure(label: "dqlite_node_log_bytes", "The size of the log", value: { Double($0.logSize) }),
         Figure(
             label: "dqlite_node_disk_free_bytes", "The free space on the disk of the data directory",
-            value: { $0.diskSize == 0 ? nil : Double($0.diskFree) }),
+            always: true, value: { $0.diskSize == 0 ? nil : Double($0.diskFree) }),
         Figure(
             label: "dqlite_node_disk_size_bytes", "The size of that disk",
-            value: { $0.diskSize == 0 ? nil : Double($0.diskSize) }),
+            always: true, value: { $0.diskSize == 0 ? nil : Double($0.diskSize) }),
         Figure(
             label: "dqlite_node_backup_age_seconds", "The age of the last scheduled backup, if there is one",
             value: { $0.backupAgeMilliseconds == 0 ? nil : Double($0.backupAgeMilliseconds) / 1000 }),

@@ -5,13 +5,14 @@ import Synchronization
 struct PrometheusText {
     private(set) var text = ""
 
-    init(_ report: NodeReport, _ metrics: NodeMetrics, sessions: [Figure] = []) {
+    init(_ report: NodeReport, _ metrics: NodeMetrics?, sessions: [Figure] = []) {
         for figure in Figure.all + sessions {
             self.begin(figure.label, "gauge", figure.help)
             for (member, value) in figure.samples(report) {
                 self.add(figure.label, member.map { [("member", $0)] } ?? [], value)
             }
         }
+        guard let metrics else { return }
         let connections = [
             ("accepted_total", "counter", "Accepted connections", metrics.accepted.value),
             ("refused_total", "counter", "Connections that were closed at a limit", metrics.rejected.value),

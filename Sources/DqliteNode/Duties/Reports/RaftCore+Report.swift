@@ -40,15 +40,18 @@ extension RaftCore {
 }
 
 extension Membership {
+    func identify(in report: inout NodeReport) {
+        let cluster = self.greeter.cluster
+        (report.address, report.failureDomain) = (self.address, self.failureDomain)
+        (report.clusterNumber, report.clusterID) = (cluster?.number ?? 0, cluster?.description ?? "")
+    }
+
     /// Returns the report without the parts that need the disk or the engine.
     func reportOfRaft() async throws -> NodeReport {
         var report = try await blocking { self.driver.inspect { $0.report(now: .now) } }
-        report.address = self.address
-        report.clusterNumber = self.greeter.cluster?.number ?? 0
-        report.programVersion = Release.programVersion
+        self.identify(in: &report)
         report.serving = self.driver.isServing
         report.appliedIndex = self.driver.appliedIndex.rawValue
-        report.failureDomain = self.failureDomain
         let state = self.state.current
         if state.isDisputed { report.problem = "its databases differ from other copies" }
         if let damage = state.damage { report.problem = damage.problem }

@@ -27,9 +27,8 @@ struct Reporter: Sendable {
             if report.problem.isEmpty, let name = self.data.engines.engine?.failingCheckpoint {
                 report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"
             }
-            if let disk = DiskSpace(at: self.data.directory.path) {
-                (report.diskFree, report.diskSize) = (UInt64(disk.free), UInt64(disk.size))
-            }
+            report.describeMachine(of: self.data.directory.path)
+            report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
             report.backupError = self.schedule.lastError ?? ""
@@ -57,5 +56,15 @@ struct Reporter: Sendable {
             return hasLeader ? "this node lags behind the leader" : "this node knows no leader"
         }
         return own.awaitsVote ? "this node does not have its vote yet" : nil
+    }
+}
+
+extension NodeReport {
+    /// Adds the versions of the programs, and the disk of a data directory. Blocks on disk I/O.
+    mutating func describeMachine(of directory: String) {
+        (self.programVersion, self.sqliteVersion) = (Release.programVersion, SQLiteVersion.running)
+        if let disk = DiskSpace(at: directory) {
+            (self.diskFree, self.diskSize) = (UInt64(disk.free), UInt64(disk.size))
+        }
     }
 }

@@ -42,6 +42,9 @@ package struct DirectorySalvage {
         let sources = try Self.sources(in: directory, work: work)
         guard !sources.isEmpty else { throw DqliteNodeError(.dataDirectory, "\(path) contains no database") }
         try Self.prepare(output, outside: path)
+        // Otherwise, an interrupted run would look like one that has found fewer databases.
+        let mark = output + "/unfinished.txt"
+        try Files.replace(mark, with: Array("\"dqlite salvage\" has not finished, so databases may be missing.\n".utf8))
         for (position, data) in sources.enumerated() {
             for problem in data.log.problems { self.report(data.describe(problem)) }
             for problem in data.problems { self.lose(problem) }
@@ -53,6 +56,7 @@ package struct DirectorySalvage {
                 try self.save(StoredDatabase(key, in: data), in: position == 0 ? output : output + "/damaged")
             }
         }
+        try Files.remove(mark)
     }
 
     /// Returns the current data, and the data that the node has moved aside, as far as they contain databases.
@@ -168,7 +172,10 @@ package struct DirectorySalvage {
         }
         var isExact = lostPages == 0
         do throws(EngineError) {
-            if isExact { try PlainDatabase.check(copy, interruption: .init(), definitions: definitions) }
+            if isExact, let difference = try PlainDatabase.check(copy, interruption: .init(), definitions: definitions)
+            {
+                notes.append(difference)
+            }
         } catch {
             isExact = false
             notes.append("its indexes are built again, because SQLite's check has failed: \(error.message)")

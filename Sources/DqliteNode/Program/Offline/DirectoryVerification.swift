@@ -118,7 +118,9 @@ package struct DirectoryVerification: Sendable {
         }
         database.data.work.report("Checking \(database.key.name.debugDescription)")
         do throws(EngineError) {
-            try PlainDatabase.check(path, interruption: .init(), definitions: self.definitions)
+            if let difference = try PlainDatabase.check(path, interruption: .init(), definitions: self.definitions) {
+                return self.notes.append("\(database.path) has no checksums yet, and \(difference)")
+            }
             self.notes.append(
                 "\(database.path) has no checksums yet; it passes SQLite's integrity check, which does not notice a "
                     + "changed value")

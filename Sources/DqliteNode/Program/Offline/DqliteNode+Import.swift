@@ -3,34 +3,35 @@ import DqliteFiles
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
-import Synchronization
 
 extension DqliteNode {
-    /// Adds a database to a new data directory. The node becomes the only member of a new cluster, and sends the
-    /// database to all nodes that join it.
+    /// The ways in which an imported database does not fit this node.
+    package struct ImportNotes: Sendable {
+        /// The definitions that the database needs and the node lacks, such as "the function fold".
+        package var missing: [String] = []
+        /// The indexes for which this version of SQLite computes other values.
+        package var rebuilt: [String] = []
+    }
+
+    /// Adds databases to a new data directory, either all or none (rule 77). The node becomes the only member of a new
+    /// cluster, and sends the databases to all nodes that join it.
     ///
-    /// Call this before ``run()``, once for each database. If it fails or the task is canceled, the directory remains
-    /// as it was.
+    /// Call this before ``run()``. If it fails or the task is canceled, the directory remains as it was.
     ///
-    /// - Parameters:
-    ///   - name: The name of the database.
-    ///   - file: The path of a SQLite database, which does not change.
-    /// - Returns: The definitions that the database needs and the node lacks, such as "the function fold".
-    @discardableResult
-    package func importDatabase(
-        _ name: String, from file: String, work: WorkProgress = WorkProgress()
-    ) async throws -> [String] {
+    /// - Parameter databases: The name of each database, and the path of a SQLite file, which does not change.
+    /// - Returns: The notes for each of them.
+    package func importDatabases(
+        _ databases: [(name: String, path: String)], work: WorkProgress = WorkProgress()
+    ) async throws -> [ImportNotes] {
         try self.checkNotRun()
-        let missing = Mutex<[String]>([])
-        try await interruptible { [configuration = self.configuration] interruption in
+        guard !databases.isEmpty else { return [] }
+        return try await interruptible { [configuration = self.configuration] interruption in
             do {
-                let name = try Engine.checkedFileName(of: name)
-                try DatabaseImport(
-                    name: name, file: file, configuration: configuration, definitions: self.loadedDefinitions,
-                    interruption: interruption, work: work
-                ) { keys in
-                    missing.withLock { $0 = keys.map(\.description) }
-                }.run()
+                return try DatabaseImport(
+                    databases: try databases.map { (try Engine.checkedFileName(of: $0.name), $0.path) },
+                    configuration: configuration, definitions: self.loadedDefinitions, interruption: interruption,
+                    work: work
+                ).run().map(\.notes)
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
             } catch let error as LogError {
@@ -39,29 +40,30 @@ extension DqliteNode {
                 throw DqliteNodeError(.dataDirectory, error.description)
             }
         }
-        return missing.withLock { $0 }
     }
 }
 
-/// The import of one database. It prepares its files in ``DataDirectory/importing``, and then moves them into place.
+/// One import. It prepares its files in ``DataDirectory/importing``, and then moves them into place.
 private struct DatabaseImport {
-    let name: String
-    let file: String
+    let databases: [(name: String, path: String)]
     let configuration: DqliteNodeConfiguration
     let definitions: LoadedDefinitions
     let interruption: PlainDatabase.Interruption
     let work: WorkProgress
-    /// Receives the definitions that the database needs and the node lacks.
-    let foundMissing: ([DefinitionKey]) -> Void
 
     /// A checked file in the format of a node.
-    private typealias Copy = (path: String, digest: UInt64, definitions: DefinitionRecord)
+    struct Copy {
+        var name: String
+        var path: String
+        var progress = CheckpointProgress(intent: Log.importIndex, done: Log.importIndex, needsFile: true)
+        var notes = DqliteNode.ImportNotes()
+    }
 
     private static var inUse: DqliteNodeError {
         DqliteNodeError(.dataDirectory, "the data directory is already in use; import into a new one")
     }
 
-    func run() throws {
+    func run() throws -> [Copy] {
         let path = self.configuration.dataDirectory
         let hadDirectory = (try? Files.exists(path)) != false
         let hadLock = (try? Files.exists(path + "/lock")) != false
@@ -71,11 +73,7 @@ private struct DatabaseImport {
             guard try !directory.hasFormat1, try !Format1Conversion(directory: directory).isInterrupted else {
                 throw Self.inUse
             }
-            if let identity = try directory.identity() {
-                try self.add(to: directory, identity)
-            } else {
-                try self.create(directory)
-            }
+            return try directory.identity().map { try self.add(to: directory, $0) } ?? self.create(directory)
         } catch {
             if !hadLock { try? Files.remove(path + "/lock") }
             if !hadDirectory { Files.removeIfEmpty(path) }
@@ -83,15 +81,15 @@ private struct DatabaseImport {
         }
     }
 
-    /// Imports the first database. The directory belongs to a node as soon as it has the identity.
-    private func create(_ directory: DataDirectory) throws {
+    /// Imports the first databases. The directory belongs to a node as soon as it has the identity.
+    private func create(_ directory: DataDirectory) throws -> [Copy] {
         // A killed import may have moved these before it could move the identity.
         if try Files.exists(directory.importing + "/identity") {
             for path in [directory.log, directory.databases] { try Files.removeTree(path) }
         }
         try directory.checkIsNew()
         guard (try? Files.names(in: directory.log))?.isEmpty != false else { throw Self.inUse }
-        try self.staging(in: directory) { copy in
+        return try self.staging(in: directory) { copies in
             let new = try DataDirectory(path: directory.importing)
             let identity = try new.setIdentity(
                 nodeID: self.configuration.id ?? self.configuration.defaultID,
@@ -99,7 +97,7 @@ private struct DatabaseImport {
             let log = try Log(directory: new.log, configuration: self.configuration.log)
             do {
                 defer { log.close() }
-                try self.install(copy, in: new, log, identity)
+                try self.install(copies, in: new, log, identity)
             }
             var moved: [String] = []
             do {
@@ -115,30 +113,47 @@ private struct DatabaseImport {
         }
     }
 
-    /// Imports a database into the directory of a node that has never been a member of a running cluster.
-    private func add(to directory: DataDirectory, _ identity: NodeIdentity) throws {
+    /// Imports databases into the directory of a node that has never been a member of a running cluster.
+    private func add(to directory: DataDirectory, _ identity: NodeIdentity) throws -> [Copy] {
         let log = try Log(directory: directory.log, configuration: self.configuration.log)
         defer { log.close() }
+        try self.undo(in: directory, log)
         guard try log.isPristine ? directory.firstDatabase == nil : log.hasOnlyImports else { throw Self.inUse }
-        if try Files.exists(directory.databases + "/" + self.name) {
-            let isRecorded = log.status.checkpoints[DatabaseKey(self.name)] != nil
-            // A killed import may have left the file without a record.
-            guard try Files.exists(directory.importing), !isRecorded else {
-                // An import that was killed just before it cleaned up has left no copy.
-                if try !Files.exists(directory.importing + "/copy") {
-                    try Files.removeTree(directory.importing)
-                }
-                throw DqliteNodeError(
-                    .dataDirectory,
-                    "the data directory already has a database \"\(self.name)\"; use another name or a new directory")
-            }
+        let (recorded, wasKilled) = (log.status.checkpoints, try Files.exists(directory.importing))
+        for (name, _) in self.databases where try Files.exists(directory.databases + "/" + name) {
+            // A killed import of 0.5.0 may have left the file without a record.
+            guard wasKilled, recorded[DatabaseKey(name)] == nil else { throw Self.taken(name) }
+            try Files.remove(directory.databases + "/" + name)
         }
-        try self.staging(in: directory) { try self.install($0, in: directory, log, identity) }
+        return try self.staging(in: directory, undo: { try self.undo(in: directory, log) }) {
+            try self.install($0, in: directory, log, identity)
+        }
     }
 
-    /// Calls `body` with a copy of the database. No node starts in the directory until this
-    /// returns, even if the process is killed.
-    private func staging(in directory: DataDirectory, _ body: (Copy) throws -> Void) throws {
+    private static func taken(_ name: String) -> DqliteNodeError {
+        DqliteNodeError(
+            .dataDirectory, "the data directory already has a database \"\(name)\"; use another name or a new directory"
+        )
+    }
+
+    /// Removes the databases of an import that has not finished.
+    private func undo(in directory: DataDirectory, _ log: Log) throws {
+        guard let list = try Files.read(directory.importedNames, maximumSize: 1 << 30) else { return }
+        guard try log.isPristine || log.hasOnlyImports else { throw Self.inUse }
+        let recorded = log.status.checkpoints
+        for name in list.split(separator: 0).map({ String(decoding: $0, as: UTF8.self) }) {
+            if recorded[DatabaseKey(name)] != nil { try log.saveCheckpoint(of: name, CheckpointProgress()) }
+            try Files.remove(directory.databases + "/" + name)
+        }
+        if try Files.exists(directory.databases) { try Files.syncDirectory(directory.databases) }
+        try Files.remove(directory.importedNames)
+    }
+
+    /// Calls `body` with copies of the databases. No node starts in the directory until this returns, even if the
+    /// process is killed.
+    private func staging(in directory: DataDirectory, undo: () throws -> Void = {}, _ body: ([Copy]) throws -> Void)
+        throws -> [Copy]
+    {
         // If a killed import has left the folder, only a successful one may let the node start.
         let wasUnfinished = try Files.exists(directory.importing)
         func empty() throws {
@@ -147,52 +162,69 @@ private struct DatabaseImport {
             }
         }
         if wasUnfinished { try empty() } else { try Files.makeDirectory(directory.importing) }
+        let copies: [Copy]
         do {
             try Files.syncDirectory(directory.path)
-            var copy: Copy = (directory.importing + "/copy", 0, DefinitionRecord())
-            // SQLite reports no progress, but it creates the copy only after the check.
-            self.work.follow { [path = copy.path, total = Files.size(of: self.file) ?? 0] in
-                Files.size(of: path).map { .init(title: "Copying the database", done: $0, total: total) }
-                    ?? .init(title: "Checking the database")
-            }
-            let definitions = try self.definitions.get()
-            do throws(EngineError) {
-                let digest = try PlainDatabase.convert(
-                    self.file, to: copy.path, interruption: self.interruption, definitions: definitions
-                ) { copy.definitions = $0 }
-                copy.digest = digest
-                self.foundMissing(copy.definitions.keys(missingIn: definitions.record))
-            } catch {
-                throw DqliteNodeError(.engine, "cannot import \(self.file): \(error.message)")
-            }
-            if self.interruption.isRequested { throw CancellationError() }
+            copies = try self.databases.indices.map { try self.copy($0, to: "\(directory.importing)/copy-\($0)") }
             self.work.report("Writing the data directory")
-            try body(copy)
+            try Files.replace(directory.importedNames, with: copies.flatMap { $0.name.utf8 + [0] })
+            try body(copies)
         } catch {
+            guard (try? undo()) != nil else { throw error }
             try? empty()
             if !wasUnfinished { Files.removeIfEmpty(directory.importing) }
             throw error
         }
-        try Files.removeTree(directory.importing)
+        // The folder and its list must go in one step.
+        let done = directory.importing + "-done"
+        try Files.removeTree(done)
+        try Files.rename(directory.importing, to: done)
         try Files.syncDirectory(directory.path)
+        try? Files.removeTree(done)
+        return copies
     }
 
-    /// Moves a file to the databases of a directory, and records it in the log.
-    private func install(_ copy: Copy, in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
-        let path = directory.databases + "/" + self.name
-        try Files.ensureDirectory(directory.databases)
-        try Files.rename(copy.path, to: path)
-        do {
-            try Files.syncDirectory(directory.databases)
-            try Files.syncDirectory(directory.path)
-            if log.isPristine { try log.beginWithoutEntries(identity) }
-            let progress = CheckpointProgress(
-                intent: Log.importIndex, done: Log.importIndex, needsFile: true, digest: copy.digest,
-                definitions: copy.definitions.bytes)
-            try log.saveCheckpoint(of: self.name, progress)
+    private func copy(_ position: Int, to path: String) throws -> Copy {
+        let (name, file) = self.databases[position]
+        let subject = self.databases.count > 1 ? "database \(position + 1) of \(self.databases.count)" : "the database"
+        // SQLite reports no progress, but it creates the copy only after the check.
+        self.work.follow { [total = Files.size(of: file) ?? 0] in
+            Files.size(of: path).map { .init(title: "Copying \(subject)", done: $0, total: total) }
+                ?? .init(title: "Checking \(subject)")
+        }
+        var copy = Copy(name: name, path: path)
+        let definitions = try self.definitions.get()
+        do throws(EngineError) {
+            let digest = try PlainDatabase.convert(
+                file, to: path, interruption: self.interruption, definitions: definitions
+            ) { record, rebuilt in
+                copy.progress.definitions = record.bytes
+                copy.notes = .init(
+                    missing: record.keys(missingIn: definitions.record).map(\.description), rebuilt: rebuilt)
+            }
+            copy.progress.digest = digest
         } catch {
-            try? Files.remove(path)
-            throw error
+            throw DqliteNodeError(.engine, "cannot import \(file): \(error.message)")
+        }
+        if self.interruption.isRequested { throw CancellationError() }
+        return copy
+    }
+
+    /// Moves files to the databases of a directory, and records them in the log.
+    private func install(_ copies: [Copy], in directory: DataDirectory, _ log: Log, _ identity: NodeIdentity) throws {
+        try Files.ensureDirectory(directory.databases)
+        for copy in copies {
+            let path = directory.databases + "/" + copy.name
+            // The list may have a name twice, or the file system may ignore case.
+            guard try !Files.exists(path) else { throw Self.taken(copy.name) }
+            try Files.rename(copy.path, to: path)
+        }
+        try Files.syncDirectory(directory.databases)
+        try Files.syncDirectory(directory.path)
+        if log.isPristine { try log.beginWithoutEntries(identity) }
+        for copy in copies {
+            if self.interruption.isRequested { throw CancellationError() }
+            try log.saveCheckpoint(of: copy.name, copy.progress)
         }
     }
 }
@@ -200,8 +232,10 @@ private struct DatabaseImport {
 extension DataDirectory {
     /// The path of the folder that exists while an import is unfinished.
     fileprivate var importing: String { self.path + "/importing" }
+    /// The path of the list of the databases that an unfinished import may have added. Each name ends with a zero.
+    fileprivate var importedNames: String { self.importing + "/names" }
 
-    /// Throws an error if an import was killed, because the node would serve clients without that database.
+    /// Throws an error if an import was killed, because the node would serve clients without its databases.
     func checkHasNoUnfinishedImport() throws {
         guard try Files.exists(self.importing) else { return }
         throw DqliteNodeError(

@@ -41,6 +41,7 @@ extension DqliteNode {
             guard try Files.exists(path + (servers == nil ? "/identity" : "/log")) else { throw noNode }
             let directory = try DataDirectory(path: path)
             defer { directory.unlock() }
+            try directory.checkHasNoUnfinishedImport()
             let old = try directory.identity()
             guard let id = configuration.id ?? old?.nodeID else { throw noNode }
             try directory.check(belongsTo: id)
@@ -61,6 +62,8 @@ extension DqliteNode {
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
                 try log.recover(identity, members: members)
+                try Files.remove(directory.copyMark)
+                try Files.syncDirectory(path)
             } catch {
                 throw DqliteNodeError(.dataDirectory, "cannot recover the node", error)
             }

@@ -241,7 +241,7 @@ package final class Applier: Sendable {
             } catch {
                 // Later entries depend on this one, so apply nothing more.
                 self.state.withLock { $0.isStopped = true }
-                self.failed(DqliteNodeError(.engine, error.message))
+                self.failed(DqliteNodeError(.engine, error.message, cause: .database))
             }
         case .lead(let entry):
             engine.skip(entry.index)

@@ -62,7 +62,7 @@ package struct RaftCore: Sendable {
         /// The entries of a write are durable.
         case persisted(UInt64)
         /// The log has failed.
-        case failed(String)
+        case failed(DqliteNodeError)
         /// The data is damaged, but the log still stores entries (rule 46). This lasts until the node restarts.
         case damaged
         case applied(LogIndex)
@@ -115,7 +115,7 @@ package struct RaftCore: Sendable {
         /// Whether to let the engine accept transactions again.
         package var resumesWrites = false
         /// The reason why the node must stop, or `nil` if it can continue.
-        package var failure: String?
+        package var failure: DqliteNodeError?
         /// Whether the node may now replace its damaged databases and its log. This is `true` at most once.
         package var mayReplaceData = false
         package var snapshotsNeeded: [NodeID] = []
@@ -336,7 +336,7 @@ package struct RaftCore: Sendable {
         }
         self.actions.snapshotsNeeded += ready.snapshotsNeeded
         if let snapshot = ready.snapshot { self.offers.wanted = snapshot }
-        if let conflict = ready.conflict { self.fail("\(conflict)") }
+        if let conflict = ready.conflict { self.fail(DqliteNodeError(.engine, "\(conflict)")) }
         if let error = ready.failedPromotion, let change = self.change, change.index == nil {
             self.change = nil
             self.actions.done.append { change.done(.failure(EngineError(error))) }
@@ -368,7 +368,7 @@ package struct RaftCore: Sendable {
             switch error {
             case .noSpace, .notPrepared: self.cannotGrow(by: self.storage.nextStep?.size ?? 0, because: error)
             case .queueFull: break
-            default: self.fail(error.description)
+            default: self.fail(DqliteNodeError(log: error))
             }
             // Also after a failure, because the owner performs steps until there are none.
             self.storage.rejected()
@@ -393,7 +393,7 @@ package struct RaftCore: Sendable {
         self.rejectWaitingOffer()
     }
 
-    private mutating func fail(_ reason: String) {
+    private mutating func fail(_ reason: DqliteNodeError) {
         guard !self.hasFailed else { return }
         self.hasFailed = true
         self.raft.storageFailed()

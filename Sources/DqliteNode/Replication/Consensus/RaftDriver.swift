@@ -130,7 +130,7 @@ package final class RaftDriver: Replicator {
     package func begin(_ engine: any ApplierEngine) {
         self.log.limitAllocations { [weak engines = self.engines] in engines?.space?.allowsLog($0) ?? true }
         // Damage that a reader finds fails no write, so an idle node would not notice it otherwise.
-        self.log.whenDamaged { [weak self] in self?.inbox.append(.failed($0.description)) }
+        self.log.whenDamaged { [weak self] in self?.inbox.append(.failed(DqliteNodeError(log: $0))) }
         self.transport.whenUnreachable { [weak self] in self?.inbox.append(.unreachable($0)) }
         let redone = max(engine.appliedIndex, self.log.firstIndex.previous)
         if redone < self.applier.applied {
@@ -285,7 +285,7 @@ package final class RaftDriver: Replicator {
                 try self.log.perform(step) { [weak self] result in
                     switch result {
                     case .success(let write): self?.append(.persisted(write))
-                    case .failure(let error): self?.append(.failed(error.description))
+                    case .failure(let error): self?.append(.failed(DqliteNodeError(log: error)))
                     }
                 }
             }
@@ -330,7 +330,7 @@ package final class RaftDriver: Replicator {
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
         if let term = actions.abandonsSnapshotsBefore { self.delegate.abandonSnapshots(term) }
         for notice in actions.notices { self.delegate.noticed(notice) }
-        if let failure = actions.failure { self.delegate.failed(DqliteNodeError(.engine, failure)) }
+        if let failure = actions.failure { self.delegate.failed(failure) }
         if actions.mayReplaceData { self.delegate.mayReplaceData() }
         if let index = actions.checkpointsThrough { self.engines.hastenCheckpoints(through: index) }
         if actions.releasesSpare { self.log.releaseSpare() }
@@ -422,7 +422,9 @@ package final class RaftDriver: Replicator {
             try body()
         } catch {
             let failure = ReplicationFailure(error)
-            if case .failed(let reason) = failure { self.work { core, now in core.handle(.failed(reason), now: now) } }
+            if case .failed = failure {
+                self.work { core, now in core.handle(.failed(DqliteNodeError(log: error)), now: now) }
+            }
             throw failure
         }
     }

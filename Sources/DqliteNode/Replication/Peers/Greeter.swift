@@ -37,6 +37,11 @@ package final class Greeter: Sendable {
             self.formerCluster.map { cluster == $0 || cluster.isRecovered(from: $0) } ?? true
         }
 
+        /// Returns `true` if another process runs with a copy of this node's directory, or with its original.
+        func isCopy(_ other: PeerHello) -> Bool {
+            other.serverID == self.id && other.directoryID == self.directory.rawValue && other.address != self.address
+        }
+
         package init(
             id: UInt64, address: String, directory: DirectoryID, secret: [UInt8]? = nil, needsSecret: Bool = false,
             listChecksum: UInt64 = 0
@@ -63,6 +68,8 @@ package final class Greeter: Sendable {
         var listChecksum: UInt64
         /// When the last error about each address was logged.
         var logged: [String: ContinuousClock.Instant] = [:]
+        /// The last node that had the same data directory, and when it has responded.
+        var copy: (address: String, time: ContinuousClock.Instant)?
     }
 
     let node: Node
@@ -116,6 +123,19 @@ package final class Greeter: Sendable {
     /// Sets the checksum of the node's current list of members.
     func setList(checksum: UInt64) { self.state.withLock { $0.listChecksum = checksum } }
 
+    /// Reports a node of the same cluster that runs with the same data directory (rule 75).
+    func noteCopy(at address: String) {
+        self.state.withLock { $0.copy = (address, .now) }
+        self.log(PeerError.copy(address), about: address)
+    }
+
+    /// Names such a node of the last hour.
+    var copyWarning: String? {
+        self.state.withLock { $0.copy }.flatMap {
+            .now - $0.time < .seconds(3600) ? "\(PeerError.copy($0.address))" : nil
+        }
+    }
+
     /// Assigns this node to a new cluster.
     ///
     /// - Returns: `false` if the node already belongs to a cluster.
@@ -153,6 +173,10 @@ package final class Greeter: Sendable {
     ///
     /// - Parameter isCertified: Whether the other side of an accepted connection has the certificate of a node.
     func admit(_ other: PeerHello, _ side: Greeting.Side, isCertified: Bool = false) throws(PeerError) {
+        if self.node.isCopy(other), other.cluster != nil, other.cluster == self.cluster {
+            self.noteCopy(at: other.address)
+        }
+        if other.expectedID == other.serverID { throw .seeksOriginal }
         if other.serverID == self.node.id {
             let isItself = other.directoryID == self.node.directory.rawValue && other.address == self.node.address
             throw isItself ? .itself : .sameID(other.serverID)
@@ -231,7 +255,7 @@ package final class Greeter: Sendable {
             } catch {
                 // If another node responds, log nothing, because the caller may know another address of the expected
                 // node.
-                if case PeerError.reached = error {} else { self.log(error, about: other.address) }
+                if (error as? PeerError)?.isOtherNode != true { self.log(error, about: other.address) }
                 channel.close(promise: nil)
                 throw error
             }
@@ -262,7 +286,7 @@ package final class Greeter: Sendable {
     /// Logs an error that an operator must fix, usually at most once per minute for each address.
     func log(_ error: any Error, about address: String) {
         // These errors require no action from an operator.
-        if let error = error as? PeerError, error == .itself || error == .recovered { return }
+        if let error = error as? PeerError, [.itself, .recovered, .seeksOriginal].contains(error) { return }
         if (error as? TLSFailure)?.isInconclusive == true { return }
         let now = ContinuousClock.now
         let isDue = self.state.withLock { state in

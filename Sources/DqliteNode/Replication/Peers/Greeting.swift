@@ -29,6 +29,7 @@ struct Greeting: Sendable {
     private var offeredKey: [UInt8]?
     /// The frame with this node's PeerHello. The connecting side sends it before it receives anything.
     let hello: ByteBuffer
+    private let directoryID: UInt64
     /// The PeerHello of the other node. Do not trust it before ``receive(_:reply:)`` has returned `true`.
     private(set) var other: PeerHello?
     private var otherFrame = ByteBuffer()
@@ -36,6 +37,7 @@ struct Greeting: Sendable {
     init(_ side: Side, _ hello: PeerHello, keys: PeerKeys?) throws(WireEncodingError) {
         self.side = side
         self.keys = keys
+        self.directoryID = hello.directoryID
         self.hello = try Self.frame(hello)
     }
 
@@ -69,7 +71,10 @@ struct Greeting: Sendable {
         let key = self.keys?.secret.keys.first { key in
             parts.contains { Self.areEqual($0, self.proof(of: self.side.other, key: key)) }
         }
-        guard self.keys == nil ? proof.proof.isEmpty : key != nil else { throw PeerError.secret }
+        guard self.keys == nil ? proof.proof.isEmpty : key != nil else {
+            if let other, other.directoryID == self.directoryID { throw PeerError.copyWithOtherSecret(other) }
+            throw PeerError.secret
+        }
         if let key, key != self.keys?.secret.previous, let other { self.keys?.confirm(key, for: other.serverID) }
         self.offeredKey = nil
         if self.side == .connecting {
@@ -133,6 +138,12 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     case recovered
     /// The other node has the same ID as this node.
     case sameID(UInt64)
+    /// The other node only checks that it is no copy of this one.
+    case seeksOriginal
+    /// The node at this address has the same cluster and data directory as this one.
+    case copy(String)
+    /// The other node claims the same data directory, but has not proved it.
+    case copyWithOtherSecret(PeerHello)
     /// The secrets of the nodes differ, or only one of them has a secret.
     case secret
     /// Other machines can reach this node, but it has no secret.
@@ -151,8 +162,21 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     /// This node does not support the version of the other node's cluster.
     case newerCluster(supported: ClusterVersion, required: ClusterVersion)
 
+    /// Whether the expected node is certainly not the one that has responded.
+    var isOtherNode: Bool {
+        switch self {
+        case .reached, .secret, .otherCluster: true
+        default: false
+        }
+    }
+
     var description: String {
         switch self {
+        case .seeksOriginal: "the other node has had this address before"
+        case .copy(let address):
+            "a node with the same data directory has run at \(address.printable), so one of the two is a copy; "
+                + #"stop the copy, and see "Clone a cluster" in docs/operations.md"#
+        case .copyWithOtherSecret(let other): Self.copy(other.address).description
         case .reached(let id):
             "node \(id) is at the address of another member; start that member with its data, so that it reports "
                 + "its new address"
@@ -180,7 +204,8 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
             "this node is being repaired, and its old files do not belong to the other node's cluster \(other); "
                 + "delete nothing, and see docs/recovery.md"
         case .otherCluster(let other, let own):
-            "the other node belongs to cluster \(other), and this node to cluster \(own); keep the node whose data "
+            "the other node belongs to cluster \(other), and this node to cluster \(own); that is harmless if "
+                + "one has a former address of the other cluster; otherwise, keep the node whose data "
                 + "you need, move the data directory of the other one aside, and start it again"
         }
     }

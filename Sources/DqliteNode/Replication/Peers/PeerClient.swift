@@ -70,9 +70,9 @@ struct PeerClient: Sendable {
         return answers.withLock { $0 }
     }
 
-    /// Returns the reports of the nodes at these addresses that respond within 2 seconds.
+    /// Returns the reports of the nodes at these addresses that take part in Raft, and respond within 2 seconds.
     func reports(of addresses: [String]) async -> [NodeReport] {
-        await self.askAll(addresses, StatusRequest()).values.compactMap { try? $0.get().report }
+        await self.askAll(addresses, StatusRequest()).values.compactMap { try? $0.get().report }.filter { !$0.waiting }
     }
 
     /// Asks the nodes at these addresses for the leader, one after the other, and returns the leader's response.

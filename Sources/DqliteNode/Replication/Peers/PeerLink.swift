@@ -3,6 +3,7 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
 import DqliteTransport
+import DqliteWire
 import Logging
 import NIOCore
 import NIOPosix
@@ -199,7 +200,7 @@ final class PeerLink: @unchecked Sendable {
 
     /// Connects to the first address at which the other node responds.
     ///
-    /// The link tries the next address only if no node accepts the connection, or if a node with another ID responds.
+    /// The link tries the next address only if no node accepts the connection, or if something else responds.
     /// After any other failure, the expected node may still be at this address, and a node with the same ID at the next
     /// address may be running with a copy of its data directory.
     private func connect(to addresses: ArraySlice<String>) {
@@ -207,8 +208,8 @@ final class PeerLink: @unchecked Sendable {
         self.address = address
         self.dial(address, self.eventLoop).flatMapErrorThrowing { throw Absence(reason: $0) }.flatMap { channel in
             self.greeter.greet(channel, expecting: self.id.rawValue).flatMapErrorThrowing { error in
-                if case PeerError.reached = error { throw Absence(reason: error) }
-                throw error
+                let isOther = (error as? PeerError)?.isOtherNode ?? (error is TLSFailure || error is WireError)
+                throw isOther ? Absence(reason: error) : error
             }
         }.whenComplete { result in
             switch result {
@@ -228,8 +229,7 @@ final class PeerLink: @unchecked Sendable {
         }
     }
 
-    /// The reason why the other node is not at an address: no node accepts connections there, or a node with another
-    /// ID does.
+    /// The reason why the other node is not at an address: no node accepts connections there, or something else does.
     private struct Absence: Error {
         var reason: any Error
     }

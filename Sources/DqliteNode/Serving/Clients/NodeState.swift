@@ -33,6 +33,8 @@ final class NodeState: Sendable {
     let administration: (any Administration)?
     /// The certificates and permissions, or `nil` if the node has none.
     let security: NodeSecurity?
+    /// Returns the status of a node that serves no other request. It blocks on disk I/O.
+    let onlyReport: (@Sendable () -> NodeReport)?
     let denials: RejectionLog
     let sessionLog: SessionLog
     let limits: DqliteNodeConfiguration.Limits
@@ -49,7 +51,7 @@ final class NodeState: Sendable {
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,
         timeouts: DqliteNodeConfiguration.Timeouts, storage: any Storage, cluster: any Cluster,
         peers: (any PeerReceiver)? = nil, administration: (any Administration)? = nil, security: NodeSecurity? = nil,
-        metrics: NodeMetrics, logger: Logger
+        onlyReport: (@Sendable () -> NodeReport)? = nil, metrics: NodeMetrics, logger: Logger
     ) {
         self.id = id
         self.address = address
@@ -58,6 +60,7 @@ final class NodeState: Sendable {
         self.peers = peers
         self.administration = administration
         self.security = security
+        self.onlyReport = onlyReport
         self.denials = RejectionLog(logger: logger)
         self.sessionLog = SessionLog(logger: logger)
         self.limits = limits

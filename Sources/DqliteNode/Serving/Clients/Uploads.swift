@@ -186,7 +186,13 @@ final class Uploads: Sendable {
             do throws(EngineError) {
                 path = try PlainDatabase.prepare(
                     file.path, orCopyTo: file.path + ".copy", interruption: file.interruption, definitions: definitions
-                ) { record = $0 }
+                ) { found, rebuilt in
+                    record = found
+                    guard !rebuilt.isEmpty else { return }
+                    self.logger.warning(
+                        "Rebuilding indexes for which this version of SQLite computes other values",
+                        metadata: ["dqlite.database": "\(name)", "indexes": "\(rebuilt.joined(separator: ", "))"])
+                }
             } catch {
                 var failure = EngineError.rejected(error.code, "cannot import the file: \(error.message)")
                 failure.mayQuote = error.mayQuote

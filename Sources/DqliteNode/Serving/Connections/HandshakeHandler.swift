@@ -110,6 +110,9 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         let identity = SessionClient(name: self.certificate?.name ?? "", address: address ?? "unknown")
         let isLimited = node.security?.hasPermissions == true && self.certificate?.isNode != true
         let client = isLimited ? self.certificate?.name ?? "" : nil
+        if let report = node.onlyReport {
+            return word == Preface.protobuf ? StatusOnlyHandler(node: node, client: client, report: report) : nil
+        }
         return switch word {
         case Preface.dqlite, Preface.dqliteLegacy:
             DqliteConnectionHandler(

@@ -71,6 +71,7 @@ extension NodeReport {
         hide(&self.problem)
         hide(&self.backupError)
         hide(&self.securityWarning)
+        for position in self.warnings.indices { hide(&self.warnings[position]) }
         for position in self.members.indices { hide(&self.members[position].connectionError) }
         guard var backup = self.continuousBackup else { return }
         hide(&backup.error)

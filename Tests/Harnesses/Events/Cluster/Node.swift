@@ -215,7 +215,7 @@ final class Node: @unchecked Sendable {
         self.isEnding = true
         self.trace("has failed: \(reason)")
         self.cluster.checks.count("disk failures")
-        driver.append(.failed(reason))
+        driver.append(.failed(DqliteNodeError(.engine, reason)))
         self.after(.zero...(.seconds(1))) { self.cluster.crash(self.host, power: false) }
     }
 

@@ -8,7 +8,7 @@ import Logging
 extension BackupKeeper {
     /// Runs when the writer of this member ends.
     func endBackup(hasSuccessor: Bool) {
-        self.status.change { $0.isLeading = false }
+        self.status.change { ($0.isLeading, $0.errors[.listing]) = (false, nil) }
         #if PlantedDefects
             if PlantedDefect.current == .storesOnlyAsLeader { return }
         #endif
@@ -51,8 +51,9 @@ extension BackupKeeper {
         if (try? await self.member.driver.waitUntilCurrent(atMost: .milliseconds(500), retries: false)) != nil {
             return Finding(isSafe: true)
         }
-        guard let history = try? await storage.history(of: cluster.description), let round = history.rounds.last,
-            let content = try? await storage.start(of: history.name(of: round), id: round.id).content
+        let histories = (try? await storage.histories(of: cluster.description)) ?? []
+        guard let history = histories.newest, let round = history.rounds.last,
+            let content = try? await storage.content(of: round, in: history)
         else { return Finding() }
         // An entry that is not applied here may be committed all the same.
         let (last, engine) = (self.data.log.lastIndex, self.data.engines.engine)
@@ -74,11 +75,5 @@ extension BackupKeeper {
         } else {
             self.member.logger.warning("The continuous backup may lack the last changes", metadata: metadata)
         }
-    }
-}
-
-extension [BackupEntry] {
-    var digests: [DatabaseKey: UInt64] {
-        Dictionary(self.map { (DatabaseKey($0.name), $0.digest) }) { first, _ in first }
     }
 }

@@ -23,7 +23,7 @@ struct BackupKeeper: Sendable {
             report.behind = lag > settings.tolerableLag || status.storedTime == nil && status.errors[.rounds] != nil
         }
         report.storedMilliseconds = UInt64(max(0, status.storedTime?.milliseconds ?? 0))
-        report.error = status.conflict ?? status.errors.min { $0.key < $1.key }?.value ?? ""
+        report.error = status.errors.min { $0.key < $1.key }?.value ?? ""
         return report
     }
 
@@ -35,7 +35,10 @@ struct BackupKeeper: Sendable {
         var metadata: Logger.Metadata = ["dqlite.backup": "\(self.settings.place)"]
         metadata["error"] = problem.map { "\($0.printable)" }
         switch (activity, problem) {
-        case (.clock, nil): break
+        case (.clock, nil), (.histories, nil): break
+        case (.histories, _):
+            self.member.logger.warning("The continuous backup has several histories", metadata: metadata)
+        case (.listing, _?): self.member.logger.warning("Cannot list the continuous backup", metadata: metadata)
         case (.clock, _): self.member.logger.warning("The clock is behind the continuous backup", metadata: metadata)
         case (.deletion, nil):
             self.member.logger.notice("The continuous backup deletes old objects again", metadata: metadata)
@@ -53,12 +56,12 @@ struct BackupKeeper: Sendable {
         while try await self.member.state.wait(until: { $0.isServing && $0.view.configuration.cluster != nil }) {
             let state = self.member.state.current
             guard state.isServing, let cluster = state.view.configuration.cluster else { continue }
-            self.status.change { $0 = BackupStatus(isLeading: true, conflict: $0.conflict, requested: $0.requested) }
+            self.status.change { $0 = BackupStatus(isLeading: true, requested: $0.requested) }
             defer { self.endBackup(hasSuccessor: self.member.state.current.view.term != state.view.term) }
             try await withThrowingTaskGroup(of: Void.self) { group in
-                if let engine = self.data.engines.engine, self.status.current.conflict == nil {
+                if let engine = self.data.engines.engine {
                     let writer = BackupWriter(self, engine, storage, cluster: cluster, term: state.view.term)
-                    group.addTask { await writer.run() }
+                    group.addTask { try await writer.run() }
                 }
                 defer { group.cancelAll() }
                 #if PlantedDefects
@@ -69,6 +72,27 @@ struct BackupKeeper: Sendable {
                 #endif
                 try await self.member.state.wait(until: { $0.view.term != state.view.term })
             }
+        }
+    }
+
+    /// Why this follower could not store changes as the leader, or `nil` if no such reason is known.
+    var warning: String? {
+        let status = self.status.current
+        return status.isLeading ? nil : status.errors[.listing].map { "it cannot use the continuous backup: \($0)" }
+    }
+
+    /// Lists the storage until that has worked once. Otherwise, wrong keys would show only after a failover.
+    func checkAccess(to storage: any DqliteBackupStorage) async throws {
+        try await Duty.backoff.retry {
+            var problem: String?
+            do { _ = try await storage.list(prefix: History.prefix + "none/") } catch {
+                try Task.checkCancellation()
+                problem = error.printableMessage
+            }
+            // A leader reports its own attempts.
+            guard !self.status.current.isLeading else { return true }
+            self.note(problem, in: .listing)
+            return problem == nil
         }
     }
 

@@ -4,7 +4,7 @@ import DqliteRaft
 /// The state of a member's continuous backup.
 struct BackupStatus: Equatable, Sendable {
     /// The activities that can fail independently, the most important one first.
-    enum Activity: Comparable { case rounds, databases, bases, deletion, clock }
+    enum Activity: Comparable { case rounds, databases, bases, listing, histories, deletion, clock }
 
     /// Whether this member stores the changes, because it has been the leader in the current term.
     var isLeading = false
@@ -14,8 +14,6 @@ struct BackupStatus: Equatable, Sendable {
     var storedIndex: LogIndex?
     var storedTime: DqliteBackupTime?
     var errors: [Activity: String] = [:]
-    /// Why this member must never write to the storage again.
-    var conflict: String?
     /// Counts the requests for an early round, and those that are done.
     var requested = 0
     var served = 0
@@ -36,7 +34,7 @@ extension Watchers<BackupStatus> {
         }
         _ = try? await self.wait(
             until: { [request] in
-                $0.served >= request || !$0.isLeading || $0.errors[.rounds] != nil || $0.conflict != nil
+                $0.served >= request || !$0.isLeading || $0.errors[.rounds] != nil
             },
             atMost: limit)
     }

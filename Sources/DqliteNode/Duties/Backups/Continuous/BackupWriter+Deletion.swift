@@ -7,67 +7,86 @@ extension BackupWriter {
     /// The number of objects to delete before the leadership is confirmed again.
     private static let deletionLimit = 10_000
 
-    /// Works after each new round, so an idle cluster sends no request. Also works while the storage accepts nothing,
-    /// because it may be full.
-    func deleteWhenDue() async throws {
-        let interval = self.settings.interval
+    /// Reviews the storage also while the cluster is idle, because a volume can be mounted or emptied at any time.
+    /// Deletes after new rounds, and while the storage accepts nothing, because it may be full.
+    func reviewAndDeleteWhenDue() async throws {
+        let (interval, period) = (self.settings.interval, min(self.settings.retention / 4, .seconds(3600)))
         var seen: (round: History.Round?, since: ContinuousClock.Instant) = (nil, .now)
-        var (lastListing, pause) = (ContinuousClock.now, Duration.zero)
-        var sample: (round: History.Round, time: ContinuousClock.Instant)?
+        var (lastDeletion, pause) = (ContinuousClock.now, Duration.zero)
+        var (nextReview, nextSweep) = (ContinuousClock.now + interval * 6, ContinuousClock.now)
+        var sample: (round: History.Round?, time: ContinuousClock.Instant) = (nil, .now)
         while true {
             try await self.newest.wait(until: { [seen] in $0?.round != seen.round }, atMost: interval)
-            guard let newest = self.newest.current else { continue }
-            let isNew = newest.round != seen.round
-            if isNew { seen = (newest.round, .now) }
+            let round = self.newest.current?.round
+            let isNew = round != seen.round
+            if isNew { seen = (round, .now) }
+            guard self.isLeader else { continue }
             let errors = self.keeper.status.current.errors
             let isStuck = errors[.rounds] != nil || errors[.bases] != nil
+            var deletes = isStuck || errors[.deletion] != nil || isNew && round?.term == self.term.rawValue
             #if PlantedDefects
-                if PlantedDefect.current == .deletesOnlyAfterWrites, !isNew { continue }
+                if PlantedDefect.current == .deletesOnlyAfterWrites, !isNew { deletes = false }
             #endif
-            let isDue = isStuck || errors[.deletion] != nil || isNew && newest.round.term == self.term.rawValue
-            guard self.isLeader, isDue else { continue }
+            deletes = deletes && .now - lastDeletion >= (isStuck ? min(pause, interval * 30) : pause)
+            var activity: BackupStatus.Activity = .listing
             do {
                 // One small request shows whether somebody has emptied the storage.
-                if isNew, let old = sample, .now - old.time >= interval * 6 {
-                    let name = self.names.name(of: old.round)
-                    if try await !self.storage.list(prefix: name).contains(name) { pause = .zero }
-                    sample = nil
+                if .now < nextReview, .now - sample.time >= interval * 6,
+                    let name = exchange(&sample, with: (round, .now)).round.map(self.names.name),
+                    try await !self.storage.list(prefix: name).contains(name)
+                {
+                    nextReview = .now
                 }
-                sample = sample ?? (newest.round, .now)
-                guard .now - lastListing >= (isStuck ? min(pause, interval * 30) : pause) else { continue }
-                let isDone = try await self.deleteOldObjects(before: newest, idle: .now - seen.since)
-                (lastListing, pause) = (.now, isDone ? min(self.settings.retention / 4, .seconds(3600)) : .zero)
+                guard deletes || .now >= nextReview else { continue }
+                (nextReview, sample) = (.now + interval * 6, (round, .now))
+                let found = try await self.review()
+                self.keeper.note(nil, in: .listing)
+                guard let (history, newest) = found else { continue }
+                // S3 lists 1,000 names at once, so reviews cost at most one request in each interval.
+                let pages = (history.objects.rounds.count + history.objects.bases.count) / 1000
+                nextReview = max(nextReview, .now + min(interval * pages, .seconds(3600)))
+                guard deletes else { continue }
+                activity = .deletion
+                let sweeps = isStuck && .now >= nextSweep
+                let isDone = try await self.deleteOldObjects(
+                    in: history, before: newest, idle: newest.round == round ? .now - seen.since : .zero, sweeps: sweeps
+                )
+                if sweeps, isDone { nextSweep = .now + period }
+                (lastDeletion, pause) = (.now, isDone ? period : .zero)
                 self.keeper.note(nil, in: .deletion)
             } catch {
                 // An error must not stay in the report for an hour after its cause has gone.
-                (lastListing, pause) = (.now, interval * 30)
+                nextReview = min(nextReview, .now + interval * 6)
+                if deletes { (lastDeletion, pause) = (.now, interval * 30) }
                 // The report already says that the storage fails.
                 if isStuck, !(error is Conflict) { continue }
-                try self.note(error, in: .deletion)
+                try self.note(error, in: activity)
             }
         }
     }
 
-    /// Also looks for missing objects. Returns `false` if more objects are left to delete.
-    private func deleteOldObjects(before newest: Newest, idle: Duration) async throws -> Bool {
-        let history = try await self.history()
-        if let last = history.rounds.last, last.term > self.term.rawValue {
-            throw Conflict(evidence: "has term \(last.term), which this cluster has not reached")
-        }
-        self.findLosses(of: newest, in: history)
+    /// Returns `false` if more objects are left to delete.
+    ///
+    /// - Parameter sweeps: Whether to also delete the rounds between those that are needed, which takes many requests.
+    ///   Otherwise, they go after the next bases.
+    private func deleteOldObjects(in history: History, before newest: Newest, idle: Duration, sweeps: Bool)
+        async throws -> Bool
+    {
         // Later rounds may be missing from the list, but they descend from the newest one, and so from the first to
         // keep.
-        guard history.round(newest.round.id) != nil else { return true }
+        guard history.round(numbered: newest.round.number) == newest.round else { return true }
         let expired = history.expiredMoments(upTo: newest.round, idle: idle, now: .now, self.settings)
         guard let (first, content) = try await self.readNewest(of: expired) else { return true }
 
         let last = try await self.lastWholeStates(of: newest.databases, before: first, in: history)
-        let firstRound = content.databases.map(\.changesSince).filter { $0 != 0 }.reduce(first.number, min)
+        let chains = sweeps ? try await self.storage.chains(of: content.databases, in: history) : nil
+        let firstRound = (chains?.broken ?? content.databases).map(\.changesSince).filter { $0 != 0 }.reduce(
+            first.number, min)
         let rounds = Set(last.map { ($0.changesSince == 0 ? $1 : min($0.changesSince, $1))...$1 })
         let bases = Set((content.databases + last.map(\.entry)).compactMap(\.fullCopy.id))
         let nextBase = content.nextBase.id ?? History.ID(term: 0, number: 0)
         let oldRounds = history.objects.rounds.filter { _, id in
-            id.number < firstRound && !rounds.contains { $0.contains(id.number) }
+            id.number < firstRound && chains?.rounds.contains(id) != true && !rounds.contains { $0.contains(id.number) }
         }
         let old = (oldRounds + history.objects.bases.filter { $0.1 < nextBase && !bases.contains($0.1) }).map(\.0)
         guard !old.isEmpty || first.number > history.oldest else { return true }

@@ -18,65 +18,73 @@ final class BackupWriter: Sendable {
 
     /// The state that the rounds share with the slower work.
     struct Shared {
+        /// Knows only how to name objects.
+        var names: History
+        /// The number of the last round that this writer has begun to store, or zero.
+        var attempted: UInt64 = 0
+        /// A round that was the newest one, and is missing from the storage.
+        var missingRound: History.Round?
         /// The bases that no stored round names yet.
         var bases: [DatabaseKey: StoredBase] = [:]
         /// The number of the base that is being stored, or of the next one.
-        var nextBase: UInt64 = 1
+        var nextBase: UInt64 = .random(in: 1..<1 << 24) * BackupWriter.basesPerWriter
         /// See ``RoundBuilder/lost``.
         var lost: [DatabaseKey: UInt64] = [:]
         /// Whether the work on a round has failed since the last round was built.
         var hasFailed = false
+
+        /// Begins in a new folder, because a storage that looks empty may have rounds with the same numbers later.
+        init(_ cluster: ClusterID) {
+            self.names = History(label: "\(cluster)-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))")
+        }
     }
 
-    /// The storage has objects that do not belong to this cluster's past.
+    /// The writer's folder has rounds that do not belong to this cluster's past.
     struct Conflict: Error { var evidence: String }
+
+    /// Each writer has its own range of numbers for bases, because a copy of its node can be in the same term.
+    static let basesPerWriter: UInt64 = 1 << 32
 
     let keeper: BackupKeeper
     let engine: Engine
     let storage: any DqliteBackupStorage
     let cluster: ClusterID
     let term: Term
-    /// Knows only how to name objects.
-    let names: History
     let newest = Watchers<Newest?>(nil)
-    let shared = Mutex(Shared())
-    /// When the leadership has begun, and the digests of the databases then.
-    private let beginning: (time: ContinuousClock.Instant, digests: [DatabaseKey: UInt64]?)
+    let shared: Mutex<Shared>
+    /// When the leadership has begun, and the index and the digests of the databases then.
+    private let beginning: (time: ContinuousClock.Instant, index: LogIndex, digests: [DatabaseKey: UInt64]?)
 
     init(_ keeper: BackupKeeper, _ engine: Engine, _ storage: any DqliteBackupStorage, cluster: ClusterID, term: Term) {
         (self.keeper, self.engine, self.storage, self.cluster, self.term) = (keeper, engine, storage, cluster, term)
-        self.names = History(cluster: cluster.description)
-        self.beginning = (.now, engine.digests(at: engine.currentIndex))
+        self.shared = Mutex(Shared(cluster))
+        self.beginning = (.now, engine.currentIndex, engine.digests(at: engine.currentIndex))
     }
 
     var settings: DqliteNodeConfiguration.ContinuousBackup { self.keeper.settings }
     var member: Membership { self.keeper.member }
+    var names: History { self.shared.withLock { $0.names } }
 
     var isLeader: Bool {
         let state = self.member.state.current
         return state.view.term == self.term && state.isLeading
     }
 
-    /// Runs until the task is canceled, or until it finds that it must not write to the storage.
-    func run() async {
-        do {
-            try await self.persist(.rounds) { try await self.takeOver() }
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { try await self.storeRounds() }
-                group.addTask { try await self.storeBasesWhenDue() }
-                group.addTask { try await self.deleteWhenDue() }
-                defer { group.cancelAll() }
-                try await group.next()
+    /// Runs until the task is canceled.
+    func run() async throws {
+        try await self.persist(.rounds) { try await self.takeOver() }
+        while true {
+            do {
+                return try await withThrowingTaskGroup(of: Void.self) { group in
+                    group.addTask { try await self.storeRounds() }
+                    group.addTask { try await self.storeBasesWhenDue() }
+                    group.addTask { try await self.reviewAndDeleteWhenDue() }
+                    defer { group.cancelAll() }
+                    try await group.next()
+                }
+            } catch let conflict as Conflict {
+                self.leaveHistory(because: conflict)
             }
-        } catch {
-            guard let evidence = (error as? Conflict)?.evidence else { return }
-            let problem =
-                "\(self.names.folder) \(evidence), so the data directories were copied or put back; give this cluster "
-                + "another location, or a new ID with \"dqlite recover\""
-            self.keeper.status.change { ($0.conflict, $0.storedIndex) = (problem, nil) }
-            self.member.logger.error(
-                "Stopped the continuous backup, because the storage has another history",
-                metadata: ["dqlite.backup": "\(self.settings.place)", "error": "\(problem)"])
         }
     }
 
@@ -120,92 +128,6 @@ final class BackupWriter: Sendable {
         }
     }
 
-    // MARK: The storage
-
-    /// Lists the objects. No later leader has begun before the list was complete.
-    func history() async throws -> History {
-        let history = try await self.storage.history(of: self.names.cluster)
-        try await self.member.driver.catchUp()
-        // A follower can be current too, but it has learned the new term by then.
-        guard self.member.driver.view.term == self.term else { throw CancellationError() }
-        return history
-    }
-
-    /// Continues from the newest round, if it belongs to the past of this cluster.
-    private func takeOver() async throws {
-        let history = try await self.history()
-        guard let round = history.rounds.last else { return }
-        var newest = Newest(round: round, databases: [])
-        var content: BackupObject?
-        do {
-            content = try await self.storage.object(history.name(of: round), id: round.id).content
-        } catch let error as UnusableObject {
-            self.member.logger.warning(
-                "Cannot read the newest round of the continuous backup; storing all databases again",
-                metadata: ["error": "\(error)"])
-        }
-        try await blocking { [content] in try self.checkIsPast(round, content, in: history) }
-        newest.databases = content?.databases ?? []
-        self.findLosses(of: newest, in: history)
-        self.newest.change { $0 = newest }
-        self.keeper.status.change { $0.storedTime = round.time }
-    }
-
-    /// Throws a ``Conflict`` unless a round can be from the past of this cluster. Blocks on disk I/O.
-    ///
-    /// The evidence fades as the cluster goes on, so the data directory keeps the name of a foreign round.
-    private func checkIsPast(_ round: History.Round, _ content: BackupObject?, in history: History) throws {
-        let file = self.keeper.data.directory.path + "/foreign-round"
-        let known = try Files.read(file, maximumSize: 4096).map { String(decoding: $0, as: UTF8.self) }
-        if history.objects.rounds.contains(where: { $0.0 == known }) {
-            throw Conflict(evidence: "has a round that is not from this cluster's past")
-        }
-        guard let evidence = self.evidence(against: round, content) else { return }
-        // If the disk is full, the conflict still lasts while the node runs.
-        try? self.keeper.data.directory.replace(file, with: Array(history.name(of: round).utf8))
-        throw Conflict(evidence: evidence)
-    }
-
-    private func evidence(against round: History.Round, _ content: BackupObject?) -> String? {
-        guard round.term < self.term.rawValue else { return "has term \(round.term), which this cluster has not left" }
-        guard let content else { return nil }
-        let (index, current) = (LogIndex(content.link.index), self.engine.currentIndex)
-        guard content.databases.allSatisfy({ $0.index <= current.rawValue }), index <= current else {
-            return "has changes after entry \(current), which is the last one of this cluster"
-        }
-        // Two copies of a directory begin the same term, so equal terms prove nothing.
-        let (term, checksum) = (
-            self.keeper.data.log.term(of: index) ?? self.engine.term(of: index), self.checksum(at: index)
-        )
-        if term.map({ $0.rawValue != round.term }) ?? false
-            || checksum != 0 && content.entryChecksum != 0 && checksum != content.entryChecksum
-        {
-            return "has another entry \(index) than this cluster"
-        }
-        let other = content.databases.first { entry in
-            let digest = self.engine.digest(of: DatabaseKey(entry.name), at: LogIndex(entry.index))
-            return entry.digest != 0 && digest != nil && digest != entry.digest
-        }
-        return other.map { "has other content in the database \($0.name.debugDescription)" }
-    }
-
-    /// Returns the checksum of an entry, or zero if the log no longer has it. Blocks on disk I/O.
-    private func checksum(at index: LogIndex) -> UInt32 {
-        (try? self.keeper.data.log.entries(in: index...index).first).map { StoredObject.checksum(of: $0.data) } ?? 0
-    }
-
-    /// Lets the databases begin again whose objects something else has deleted.
-    func findLosses(of newest: Newest, in history: History) {
-        let lost = newest.databases.filter { !history.hasObjects(of: $0) }
-        self.shared.withLock { shared in
-            shared.lost = Dictionary(lost.map { (DatabaseKey($0.name), $0.fullCopySince) }) { first, _ in first }
-        }
-        guard let first = lost.first else { return }
-        self.member.logger.warning(
-            "Objects of the continuous backup are missing; storing their databases again",
-            metadata: ["dqlite.database": "\(first.name)", "databases": "\(lost.count)"])
-    }
-
     // MARK: Rounds
 
     /// The result of looking for changes.
@@ -215,10 +137,11 @@ final class BackupWriter: Sendable {
         /// The beginning of the look, or `nil` if it was that of another leader.
         var start: ContinuousClock.Instant?
         var lackedDisk = false
+        var isFirst: Bool = false
     }
 
     private func storeRounds() async throws {
-        var look = Look(databases: self.newest.current?.databases ?? [])
+        var look = Look(databases: self.newest.current?.databases ?? [], isFirst: true)
         // If the last leader has stored everything, the time since its last round was quiet, and is no hole.
         if look.databases.digests == self.beginning.digests { look.start = self.beginning.time }
         while true {
@@ -246,18 +169,24 @@ final class BackupWriter: Sendable {
         try self.checkCopy()
         self.keeper.note(outcome.problem ?? self.lastingLack(in: outcome.databases), in: .databases)
         self.keeper.note(last.flatMap(Self.disorder), in: .clock)
-        if outcome.databases.count != previous.count
+        if outcome.databases.count != previous.count || last != nil && last == shared.missingRound
             || zip(previous, outcome.databases).contains(where: { $0.isOutdated(by: $1) })
         {
             // The time follows all snapshots, so a moment has no later change.
             let round = History.Round(
                 term: builder.id.term, number: builder.id.number, previousTerm: last?.term ?? 0, time: .now,
                 parts: builder.pages.checksums.count)
-            let content = BackupObject(
+            var content = BackupObject(
                 clusterNumber: self.cluster.number, link: BackupLink(round.id, index: outcome.index.rawValue),
                 pagesPerPart: UInt32(builder.sizes.part), partChecksums: builder.pages.checksums,
                 databases: outcome.databases, nextBase: BackupLink(term: round.term, number: shared.nextBase),
                 entryChecksum: try await blocking { self.checksum(at: outcome.index) })
+            if last?.term != round.term { content.termStart = self.beginning.index.rawValue }
+            if shared.attempted == 0, !look.isFirst, self.isLeader {
+                // A copy of this node may have taken over from the same round, and may have had a change first.
+                do { try await self.review() } catch { if error is Conflict { throw error } }
+            }
+            self.shared.withLock { $0.attempted = round.number }
             if let last, outcome.databases.map(\.digest) != previous.map(\.digest) {
                 let earlier = look.start.map { round.time.milliseconds - Int64((.now - $0).wholeMilliseconds) }
                 try await self.markHole(

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteRaft
 
 /// The reason why a stored object is of no use. Repeating the request would not help.
 struct UnusableObject: Error, CustomStringConvertible {
@@ -7,8 +8,46 @@ struct UnusableObject: Error, CustomStringConvertible {
 
 /// Reads and verifies objects. The methods throw ``UnusableObject`` if one is missing or damaged.
 extension DqliteBackupStorage {
-    func history(of cluster: String) async throws -> History {
-        History(cluster: cluster, names: try await self.list(prefix: History(cluster: cluster).folder))
+    /// Reads the list of a round. Returns `nil` if it is missing or damaged.
+    func content(of round: History.Round, in history: History) async throws -> BackupObject? {
+        do {
+            return try await self.start(of: history.name(of: round), id: round.id).content
+        } catch is UnusableObject {
+            return nil
+        }
+    }
+
+    /// Follows the rounds that have the pages of some databases, with a request for each.
+    ///
+    /// - Returns: These rounds, and the databases that need one that is missing or unreadable.
+    func chains(of entries: [BackupEntry], in history: History) async throws -> (
+        rounds: Set<History.ID>, broken: [BackupEntry]
+    ) {
+        var wanted: [History.ID: [BackupEntry]] = [:]
+        var (rounds, broken): (Set<History.ID>, [BackupEntry]) = ([], [])
+        for entry in entries { if let id = entry.needs(entry.changes) { wanted[id, default: []].append(entry) } }
+        while let id = wanted.keys.max(), let entries = wanted.removeValue(forKey: id) {
+            rounds.insert(id)
+            guard let round = history.round(id), !history.lackParts.rounds.contains(round),
+                let stored = try await self.content(of: round, in: history)?.databases.byKey
+            else {
+                broken += entries
+                continue
+            }
+            for entry in entries {
+                guard let link = stored[DatabaseKey(entry.name)]?.earlierChanges, link.number < id.number,
+                    let earlier = entry.needs(link)
+                else { continue }
+                wanted[earlier, default: []].append(entry)
+            }
+        }
+        return (rounds, broken)
+    }
+
+    /// Returns the databases of which an object is missing. It sends requests only if the rounds have gaps.
+    func losses(among entries: [BackupEntry], in history: History) async throws -> [BackupEntry] {
+        let doubtful = entries.filter { history.hasBase(of: $0) && !history.hasAllRounds(of: $0) }
+        return try await entries.filter { !history.hasBase(of: $0) } + self.chains(of: doubtful, in: history).broken
     }
 
     /// Reads a round or a base.
@@ -62,4 +101,15 @@ extension DqliteBackupStorage {
         }
         throw DqliteNodeError(.backup, "the storage returns other bytes for \(name) each time")
     }
+}
+
+extension BackupEntry {
+    /// Returns the round to which a link leads, or `nil` if there is none or the base has its changes.
+    func needs(_ link: BackupLink) -> History.ID? { link.index > self.fullCopy.index ? link.id : nil }
+}
+
+extension [BackupEntry] {
+    var byKey: [DatabaseKey: BackupEntry] { Dictionary(self.map { (DatabaseKey($0.name), $0) }) { first, _ in first } }
+
+    var digests: [DatabaseKey: UInt64] { self.byKey.mapValues(\.digest) }
 }

@@ -12,10 +12,15 @@ extension History {
         #if PlantedDefects
             if PlantedDefect.current == .selectsByClock { return self.moments.prefix { $0.time <= time }.suffix(1) }
         #endif
-        let ended = zip(self.moments, self.moments.dropFirst()).filter { moment, next in
-            moment.time <= time && Self.length(of: moment, until: time) < Self.length(of: moment, until: next.time)
+        let ended = zip(self.moments.indices, self.moments.dropFirst()).filter { position, next in
+            let moment = self.rounds[position]
+            guard moment.time <= time else { return false }
+            if Self.length(of: moment, until: time) < Self.length(of: moment, until: next.time) { return true }
+            // If the clock has gone back, only a later label tells that the moment has ended.
+            guard next.time < moment.time else { return false }
+            return self.rounds[position...].first { $0.time > moment.time }.map { time < $0.time } ?? true
         }
-        return ended.map(\.0) + self.moments.suffix(1).filter { $0.time <= time }
+        return ended.map { self.rounds[$0.0] } + self.moments.suffix(1).filter { $0.time <= time }
     }
 
     /// Returns the moments that have begun at least the retention period ago.

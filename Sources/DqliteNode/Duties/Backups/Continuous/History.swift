@@ -1,6 +1,7 @@
 import DqliteProtocol
 
-/// The objects of one cluster's continuous backup, as far as their names describe them.
+/// One line of rounds in a folder of the continuous backup, and the objects of that folder, as their names describe
+/// them.
 struct History: Sendable {
     /// The name of a round.
     struct Round: Hashable, Comparable, Sendable {
@@ -26,14 +27,22 @@ struct History: Sendable {
 
     static let prefix = "history-"
 
-    let cluster: String
-    /// The rounds from which the newest one descends, and that round, in order. A leader that was replaced can have
-    /// stored others, which its successor has not seen.
+    /// The name of the folder, without ``prefix``.
+    let label: String
+    /// The rounds of all lines in the folder, the newest first.
+    private(set) var allRounds: [Round] = []
+    /// The first round that tells this line from the others in its folder, or `nil` if the folder's name does that.
+    var fork: Round?
+    /// Whether a later leader of the same cluster has continued without the last rounds of this line.
+    var isSuperseded: Bool = false
+    /// The rounds from which the newest one descends, and that round, in order.
     private(set) var rounds: [Round] = []
     /// The number of parts of each base.
     private(set) var bases: [ID: Int] = [:]
-    /// The numbers of the rounds, and the bases, of which a part is missing.
-    private var lackParts: (rounds: [UInt64], bases: Set<ID>) = ([], [])
+    /// The rounds and the bases of which a part is missing.
+    private(set) var lackParts: (rounds: Set<Round>, bases: Set<ID>) = ([], [])
+    /// The numbers of the rounds in the line that lack a part, or that are not the one which their successor names.
+    private var doubtful: [UInt64] = []
     /// Rounds with lower numbers are kept only for their pages. They are no longer moments that can be restored.
     private(set) var oldest: UInt64 = 0
     /// For each round that ends a hole: the time from which the backup may have lacked its changes.
@@ -41,10 +50,9 @@ struct History: Sendable {
     /// All objects, including parts and what failures have left behind.
     private(set) var objects: (rounds: [(String, ID)], bases: [(String, ID)], marks: [(String, UInt64)]) = ([], [], [])
 
-    /// Ignores the names that do not belong to the cluster's backup.
-    init(cluster: String, names: [String] = []) {
-        self.cluster = cluster
-        var all: [Round] = []
+    /// Selects the line with the highest term. Ignores the names that do not belong to the folder.
+    init(label: String, names: [String] = []) {
+        self.label = label
         for name in names.sorted() where name.hasPrefix(self.folder) {
             let path = name.utf8.split(separator: UInt8(ascii: "/"))
             guard path.count == 3 else { continue }
@@ -59,7 +67,7 @@ struct History: Sendable {
                 self.objects.rounds.append((name, round.id))
                 guard isWhole, numbers.count == 5 else { continue }
                 round.parts = Int(numbers[4])
-                all.append(round)
+                self.allRounds.append(round)
             case ("bases", 2...3):
                 let id = ID(term: numbers[0], number: numbers[1])
                 self.objects.bases.append((name, id))
@@ -70,26 +78,49 @@ struct History: Sendable {
                 if isWhole { self.holes[id] = DqliteBackupTime(milliseconds: Int64(numbers[2])) }
             case ("oldest", 1):
                 self.objects.marks.append((name, numbers[0]))
-                if isWhole { self.oldest = max(self.oldest, numbers[0]) }
             default: continue
             }
         }
-        for round in all.sorted(by: >) {
-            // If the predecessor of a round is missing, the line continues with an earlier one.
-            let isEarlier = self.rounds.last.map { round.number < $0.number && round.term <= $0.previousTerm }
-            if isEarlier ?? true { self.rounds.append(round) }
-        }
-        self.rounds.reverse()
+        self.allRounds.sort(by: >)
         let listed = Set(names)
         func lacksPart(_ name: String, _ count: Int) -> Bool {
             (0..<count).contains { !listed.contains(Self.name(ofPart: $0, of: name)) }
         }
-        let rounds = self.rounds.filter { $0.parts > 0 && lacksPart(self.name(of: $0), $0.parts) }
+        let rounds = self.allRounds.filter { $0.parts > 0 && lacksPart(self.name(of: $0), $0.parts) }
         let bases = self.bases.filter { lacksPart(self.name(ofBase: $0.key, parts: $0.value), $0.value) }
-        self.lackParts = (rounds.map(\.number), Set(bases.keys))
+        self.lackParts = (Set(rounds), Set(bases.keys))
+        if let newest = self.allRounds.first { self.follow(newest) }
     }
 
-    var folder: String { Self.prefix + self.cluster + "/" }
+    /// Selects the line that ends with a round.
+    ///
+    /// - Parameter predecessors: The round before each round whose name fits several.
+    mutating func follow(_ newest: Round, predecessors: [Round: Round] = [:]) {
+        var line: [Round] = [newest]
+        self.doubtful = []
+        for round in self.allRounds {
+            let later = line[line.count - 1]
+            // If the predecessor of a round is missing, the line continues with an earlier one.
+            guard round.number < later.number, round.term <= later.previousTerm, predecessors[later] ?? round == round
+            else { continue }
+            if round.number + 1 == later.number, round.term != later.previousTerm { self.doubtful.append(round.number) }
+            line.append(round)
+        }
+        self.rounds = line.reversed()
+        self.doubtful += line.filter(self.lackParts.rounds.contains).map(\.number)
+        // A higher mark belongs to another line, and one with a period in its name is not complete.
+        self.oldest = self.objects.marks.filter { $1 <= newest.number && !$0.contains(".") }.map(\.1).max() ?? 0
+    }
+
+    var folder: String { Self.prefix + self.label + "/" }
+
+    /// The ID of the cluster, which has two parts.
+    var cluster: String { self.label.split(separator: "-").prefix(2).joined(separator: "-") }
+
+    /// The name with which an operator selects the line. It is never the ID of the cluster, which selects all of them.
+    var name: String {
+        self.label + (self.fork.map { "-\($0.time.milliseconds)" } ?? (self.label == self.cluster ? "-0" : ""))
+    }
 
     /// The rounds that can be restored, unless objects are damaged or missing.
     var moments: ArraySlice<Round> { self.rounds.drop { $0.number < self.oldest } }
@@ -108,14 +139,22 @@ struct History: Sendable {
         self.rounds[self.position(of: number)...].first.flatMap { $0.number == number ? $0 : nil }
     }
 
-    func round(_ id: ID) -> Round? { self.round(numbered: id.number).flatMap { $0.id == id ? $0 : nil } }
+    func round(_ id: ID) -> Round? {
+        // Before a gap, the line may have taken a wrong turn.
+        self.round(numbered: id.number).flatMap { $0.id == id ? $0 : nil } ?? self.allRounds.first { $0.id == id }
+    }
 
-    /// Returns `false` if the base of a database is missing, or a round that may have its pages, or a part of them.
-    func hasObjects(of entry: BackupEntry) -> Bool {
-        if let base = entry.fullCopy.id, self.bases[base] == nil || self.lackParts.bases.contains(base) { return false }
+    /// Returns `false` if the base of a database is missing, or a part of it.
+    func hasBase(of entry: BackupEntry) -> Bool {
+        entry.fullCopy.id.map { self.bases[$0] != nil && !self.lackParts.bases.contains($0) } ?? true
+    }
+
+    /// Returns `true` if all rounds are complete that may have pages of a database.
+    func hasAllRounds(of entry: BackupEntry) -> Bool {
         guard let last = entry.changes.id?.number, entry.changesSince <= last else { return true }
         return self.position(of: last + 1) - self.position(of: entry.changesSince) == last + 1 - entry.changesSince
-            && !self.lackParts.rounds.contains(where: (entry.changesSince...last).contains)
+            && self.round(numbered: last)?.id == entry.changes.id
+            && !self.doubtful.contains(where: (entry.changesSince...last).contains)
     }
 
     func name(of round: Round) -> String {
@@ -151,4 +190,9 @@ extension BackupLink {
 
     /// The object, or `nil` if the link is empty.
     var id: History.ID? { self.number == 0 ? nil : History.ID(term: self.term, number: self.number) }
+}
+
+extension [History] {
+    /// The history whose last round has the highest term.
+    var newest: History? { self.max { $0.rounds[$0.rounds.count - 1] < $1.rounds[$1.rounds.count - 1] } }
 }

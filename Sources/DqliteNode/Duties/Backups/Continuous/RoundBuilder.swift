@@ -42,7 +42,7 @@ struct RoundBuilder: Sendable {
     /// Blocks on disk I/O.
     func build(_ interruption: PlainDatabase.Interruption) throws -> Outcome {
         var outcome = Outcome(index: self.engine.currentIndex, databases: [])
-        let previous = Dictionary(self.previous.map { (DatabaseKey($0.name), $0) }) { first, _ in first }
+        let previous = self.previous.byKey
         let keys = Set(try self.engine.databaseNames().map { DatabaseKey($0) }).union(self.engine.damage.keys)
         for key in keys.sorted() {
             if interruption.isRequested { throw CancellationError() }

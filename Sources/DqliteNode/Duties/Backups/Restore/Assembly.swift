@@ -103,7 +103,7 @@ struct Assembly {
     private func addRounds() async throws {
         var wanted: [History.ID: [Target]] = [:]
         func follow(_ link: BackupLink, for target: Target) {
-            if let id = link.id, link.index > target.entry.fullCopy.index { wanted[id, default: []].append(target) }
+            if let id = target.entry.needs(link) { wanted[id, default: []].append(target) }
         }
         for target in self.targets where target.failure == nil { follow(target.entry.changes, for: target) }
         let oldest = self.targets.map(\.entry.changesSince).filter { $0 > 0 }.min() ?? 1

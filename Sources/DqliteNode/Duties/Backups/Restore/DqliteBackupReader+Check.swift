@@ -10,28 +10,33 @@ extension DqliteBackupReader {
         let problems = try await self.checkObjects() + self.checkNewestMoment()
         guard !problems.isEmpty, attempts > 1 else { return problems }
         // A leader may have deleted expired objects since the listing.
-        var current = Self(self.storage, try await self.storage.history(of: self.history.cluster))
-        guard current.history.oldest > self.history.oldest else { return problems }
+        let history = try await self.storage.histories(of: self.cluster).first { $0.name == self.historyName }
+        guard let history, history.oldest > self.history.oldest else { return problems }
+        var current = Self(self.storage, history)
         current.work = self.work
         return try await current.check(attempts: attempts - 1)
     }
 
     private func checkObjects() async throws -> [String] {
         let history = self.history
-        var (problems, bases, first) = ([String](), Set<History.ID>(), history.moments.first?.number ?? 0)
+        var (problems, bases, hasExpiredRounds) = ([String](), Set<History.ID>(), false)
         // The oldest objects come first, because they expire next.
         for round in history.moments {
             self.work.report("Checking moment \(round.number)")
             let content = try await self.read(history.name(of: round), id: round.id, &problems)
-            for entry in content?.databases ?? [] where entry.incompleteSince == 0 {
-                while entry.changesSince != 0, first > entry.changesSince {
-                    first -= 1
-                    if let round = history.round(numbered: first) {
-                        _ = try await self.read(history.name(of: round), id: round.id, &problems)
+            let entries: [BackupEntry] = (content?.databases ?? []).filter { $0.incompleteSince == 0 }
+            // Later moments need no other expired rounds than the first one.
+            if content != nil, !exchange(&hasExpiredRounds, with: true) {
+                let chains = try await self.storage.chains(of: entries, in: history)
+                for id in chains.rounds.sorted() where id.number < history.moments.first?.number ?? 0 {
+                    if let round = history.round(id) {
+                        _ = try await self.read(history.name(of: round), id: id, &problems)
                     } else {
-                        problems.append("round \(first) is missing")
+                        problems.append("round \(id.number) is missing")
                     }
                 }
+            }
+            for entry in entries {
                 guard let id = entry.fullCopy.id, bases.insert(id).inserted else { continue }
                 if let parts = history.bases[id] {
                     _ = try await self.read(history.name(ofBase: id, parts: parts), id: id, &problems)

@@ -23,7 +23,7 @@ public struct DqliteBackupReader: Sendable {
         /// Whether the backup has the database as it was at that moment. It does not while the leader stores a whole
         /// copy, or if the leader's file was damaged.
         public var isCurrent: Bool
-        /// Whether an object that may have pages of the database is missing from the storage.
+        /// Whether an object with pages of the database is missing from the storage.
         public var lacksObjects: Bool
     }
 
@@ -37,31 +37,35 @@ public struct DqliteBackupReader: Sendable {
         public var holeSince: DqliteBackupTime?
     }
 
-    /// The number of files that are open at once.
-    private static let groupSize = 128
+    /// The number of databases whose files are open at once.
+    private static let groupSize = 64
 
     let storage: any DqliteBackupStorage
     let history: History
     /// The round for calls without a time, unless that is the newest one.
     private var selected: History.Round?
+    /// The histories that end with moments which a later leader has not seen, such as the last one of a leader that
+    /// was being replaced. This history has their changes in a later moment.
+    public private(set) var branches: [DqliteBackupReader] = []
     package var work = WorkProgress()
+    /// Receives a sentence for each restored file that this program's SQLite reads differently than its author.
+    package var warn: @Sendable (String) -> Void = { _ in }
     /// The extensions with which restored files are checked.
     package var definitions = LoadedDefinitions.none
 
     /// Lists the backup of a cluster.
     ///
-    /// - Parameter cluster: The ID of the cluster, or its part after the hyphen. It is needed only if several clusters
-    ///   have used the storage.
+    /// - Parameter cluster: The ID of the cluster or a ``historyName``, or the end of either after a hyphen. It is
+    ///   needed only if the storage has several histories.
     public init(_ settings: DqliteNodeConfiguration.ContinuousBackup, cluster: String? = nil) async throws {
-        let all = try await Self.all(in: settings)
-        let matches = all.filter {
-            cluster == nil || $0.cluster == cluster || $0.cluster.hasSuffix("-\(cluster ?? "")")
-        }
+        let matches = try await Self.all(in: settings, named: cluster)
         guard matches.count == 1 else {
-            let list = all.map { "\($0.cluster) (\($0.span))" }.joined(separator: ", ")
+            let isOneCluster = matches.allSatisfy { $0.cluster == matches[0].cluster }
             let problem =
-                cluster.map { "no backup of the cluster \($0.debugDescription)" } ?? "backups of several clusters"
-            throw DqliteNodeError(.backup, "\(settings.place) has \(problem); choose one (--cluster): \(list)")
+                isOneCluster
+                ? "several histories of one cluster; choose one (--history)"
+                : "backups of several clusters; choose one (--cluster)"
+            throw DqliteNodeError(.backup, "\(settings.place) has \(problem): \(Self.choices(matches))")
         }
         self = matches[0]
     }
@@ -70,22 +74,60 @@ public struct DqliteBackupReader: Sendable {
         (self.storage, self.history) = (storage, history)
     }
 
-    /// Lists the backups of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
+    /// Lists the histories of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
     public static func all(in settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> [DqliteBackupReader] {
         let storage: any DqliteBackupStorage = try settings.storage.map(RepeatedReads.init) ?? settings.makeStorage()
-        let names = Dictionary(grouping: try await storage.list(prefix: History.prefix)) { name in
-            String(name.prefix { $0 != "/" }.dropFirst(History.prefix.count))
-        }
-        let histories = names.map { History(cluster: $0.key, names: $0.value) }.filter { !$0.moments.isEmpty }
+        let histories = try await storage.histories()
         guard !histories.isEmpty else {
             throw DqliteNodeError(
                 .backup, "\(settings.place) has no continuous backup; name the location that contains history-ID")
         }
-        return histories.sorted { $0.cluster < $1.cluster }.map { Self(storage, $0) }
+        return histories.filter { !$0.isSuperseded }.map { history in
+            var reader = Self(storage, history)
+            reader.branches = histories.filter { $0.isSuperseded && $0.label == history.label }.map {
+                Self(storage, $0)
+            }
+            return reader
+        }
     }
 
-    /// The ID of the cluster, as `dqlite inspect` shows it.
+    /// Lists the histories that fit an operator's choice. Throws if there is none.
+    package static func all(in settings: DqliteNodeConfiguration.ContinuousBackup, named name: String?) async throws
+        -> [DqliteBackupReader]
+    {
+        let all = try await Self.all(in: settings)
+        guard let name else { return all }
+        // An operator may paste the name of a folder.
+        let end = "-" + name.trimmingPrefix(History.prefix).prefix { $0 != "/" }
+        func fits(_ names: String...) -> Bool { names.contains { ("-" + $0).hasSuffix(end) } }
+        let matches =
+            all.filter { fits($0.cluster, $0.history.label, $0.historyName) }
+            + all.flatMap(\.branches).filter { fits($0.historyName) }.prefix(1)
+        guard matches.isEmpty else { return matches }
+        throw DqliteNodeError(
+            .backup,
+            "\(settings.place) has no backup of the cluster \(name.debugDescription); choose one (--cluster): "
+                + Self.choices(all))
+    }
+
+    private static func choices(_ all: [DqliteBackupReader]) -> String {
+        all.map { one in "\(all.count { $0.cluster == one.cluster } > 1 ? one.historyName : one.cluster) (\(one.span))"
+        }
+        .joined(separator: ", ")
+    }
+
+    /// The ID of the cluster, as `dqlite status` and `dqlite inspect` show it.
     public var cluster: String { self.history.cluster }
+
+    /// The name of this history. A cluster has several if its storage has looked empty, or if a copy has used it too.
+    public var historyName: String { self.history.name }
+
+    /// Returns the term and the index of the last log entry that the newest moment has, unless it is unreadable.
+    package func lastEntry() async throws -> (term: UInt64, index: UInt64)? {
+        let content = try await self.storage.content(
+            of: self.history.rounds[self.history.rounds.count - 1], in: self.history)
+        return content.map { ($0.link.term, $0.link.index) }
+    }
 
     /// The stored moments in their order. There is at least one. A moment lasts until the next one.
     public var moments: [DqliteBackupTime] { self.history.moments.map(\.time) }
@@ -127,7 +169,11 @@ public struct DqliteBackupReader: Sendable {
         moment: DqliteBackupTime, databases: [Database]
     ) {
         let (round, content) = try await self.round(at: time, for: nil)
-        return (round.time, content.databases.map { Database($0, in: content, self.history) })
+        let lost = try await self.storage.losses(among: content.databases, in: self.history).byKey
+        return (
+            round.time,
+            content.databases.map { Database($0, in: content, lacksObjects: lost[DatabaseKey($0.name)] != nil) }
+        )
     }
 
     /// Restores a database as it was at the last moment that is not after a time, or at the newest one.
@@ -155,7 +201,7 @@ public struct DqliteBackupReader: Sendable {
         if let failure = try await self.restore([entry], of: content, path: { _ in path }).first {
             throw try await self.error(failure.1, at: round, for: database)
         }
-        return (round.time, Database(entry, in: content, self.history))
+        return (round.time, Database(entry, in: content))
     }
 
     /// Restores all databases of a moment into a folder, with the files and the list of a scheduled backup. The folder
@@ -190,7 +236,7 @@ public struct DqliteBackupReader: Sendable {
             throw error
         }
         try await blocking { try BackupFolder.writeList(of: content.databases.map(\.name), in: folder) }
-        return (round.time, content.databases.map { Database($0, in: content, self.history) })
+        return (round.time, content.databases.map { Database($0, in: content) })
     }
 
     /// Returns the databases that have failed.
@@ -214,7 +260,7 @@ public struct DqliteBackupReader: Sendable {
         try await assembly.run()
         for target in targets where target.failure == nil {
             self.work.report("Checking \(target.entry.name.debugDescription)")
-            try await target.file?.finish(with: self.definitions)
+            if let warning = try await target.file?.finish(with: self.definitions) { self.warn(warning) }
         }
         return targets.compactMap { target in target.failure.map { (target.entry, $0) } }
     }
@@ -264,12 +310,7 @@ public struct DqliteBackupReader: Sendable {
         self.work.report("Looking for \(database.debugDescription)")
         let moments = Array(self.history.moments.prefix { $0.number < round.number }.reversed())
         func has(_ position: Int) async throws -> Bool {
-            let (name, id) = (self.history.name(of: moments[position]), moments[position].id)
-            do {
-                return try await self.storage.start(of: name, id: id).content.entry(of: database) != nil
-            } catch is UnusableObject {
-                return false
-            }
+            try await self.storage.content(of: moments[position], in: self.history)?.entry(of: database) != nil
         }
         // A week has 60,000 moments, so go back in growing steps, and then halve the last one.
         var (lacking, having) = (-1, 0)
@@ -320,11 +361,11 @@ public struct DqliteBackupReader: Sendable {
 }
 
 extension DqliteBackupReader.Database {
-    fileprivate init(_ entry: BackupEntry, in round: BackupObject, _ history: History) {
+    fileprivate init(_ entry: BackupEntry, in round: BackupObject, lacksObjects: Bool = false) {
         self.init(
             name: entry.name, size: Int(entry.pageCount) * StoredObject.pageSize,
             isCurrent: entry.incompleteSince == 0 && entry.index >= round.link.index,
-            lacksObjects: !history.hasObjects(of: entry))
+            lacksObjects: lacksObjects)
     }
 }
 

@@ -59,7 +59,6 @@ struct S3Bucket: Sendable {
             self.keys = keys
         } else if let file = settings.keysFile {
             let profile = first("AWS_PROFILE")
-            _ = try Self.keys(inFile: file, profile: profile)
             self.keys = { try await blocking { try Self.keys(inFile: file, profile: profile) } }
         } else if let keys = Self.keys({ first($0) }) {
             self.keys = { keys }

@@ -1,6 +1,7 @@
 #if S3
     import NIOCore
     import NIOHTTP1
+    import Synchronization
 
     /// A prefix in a bucket of S3. It needs no multipart uploads, chunked signatures, or conditional requests, which
     /// some providers lack.
@@ -10,11 +11,10 @@
     final class S3Storage: DqliteBackupStorage {
         private let bucket: S3Bucket
         private let prefix: String
-        private let connection: S3Connection
+        /// The first request opens it, because a missing file with certificates must not keep a node from starting.
+        private let connection: Mutex<S3Connection?> = Mutex(nil)
 
-        init(_ bucket: S3Bucket, prefix: String) throws(DqliteNodeError) {
-            (self.bucket, self.prefix, self.connection) = (bucket, prefix, try S3Connection(to: bucket))
-        }
+        init(_ bucket: S3Bucket, prefix: String) { (self.bucket, self.prefix) = (bucket, prefix) }
 
         func put(_ name: String, bytes: [UInt8]) async throws {
             try await self.send(S3Request(method: "PUT", path: self.path(of: name), body: bytes)) { response in
@@ -69,9 +69,16 @@
         /// Sends a request until `result` accepts its response, or until the failure does not look brief.
         private func send<Value>(_ request: S3Request, result: (S3Response) throws -> Value) async throws -> Value {
             let keys = try await self.bucket.keys()
+            let connection: S3Connection = try await blocking {
+                try self.connection.withLock { known in
+                    let connection = try known ?? S3Connection(to: self.bucket)
+                    known = connection
+                    return connection
+                }
+            }
             do {
                 return try await Backoff.outlast(where: S3Failure.isBrief) {
-                    try result(await self.connection.send(request, keys: keys))
+                    try result(await connection.send(request, keys: keys))
                 }
             } catch let failure as S3Failure {
                 var problem = failure.problem

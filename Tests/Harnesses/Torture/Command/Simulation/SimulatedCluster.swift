@@ -40,7 +40,7 @@ actor SimulatedCluster {
     }
 
     /// The machine on which commands run.
-    private static let workstation = 9
+    static let workstation = 9
 
     let plan: SimulationPlan
     let run: RunState
@@ -73,6 +73,8 @@ actor SimulatedCluster {
     var release = 1
     /// Whether the current damage has reached a limit of repairs that `docs/recovery.md` names.
     var mayNeedOperator = false
+    /// Whether an operator has hidden objects of the continuous backup.
+    var hasMovedBackup = false
 
     init(seed: UInt64, duration: Duration?, directory: String) throws {
         (self.seed, self.directory) = (seed, directory)
@@ -266,8 +268,10 @@ actor SimulatedCluster {
         for line in text.split(separator: "\n") {
             self.trace("node \(number): \(line.split(separator: " ", maxSplits: 1).last ?? "")")
             self.noteLimitOfRepairs(in: line)
-            // Nothing deletes or damages its objects, and no directory is put back.
-            if strstr(String(line), "Stopped the continuous") != nil || strstr(String(line), "databases again") != nil {
+            // Nothing else deletes or damages its objects, and no directory is put back.
+            if !self.hasMovedBackup,
+                ["does not continue a history", "databases again"].contains(where: { strstr(String(line), $0) != nil })
+            {
                 self.report(.alarm, "node \(number) distrusts the backup: \(line)")
             }
             let whole = String(line)

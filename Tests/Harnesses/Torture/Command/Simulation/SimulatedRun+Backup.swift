@@ -7,18 +7,25 @@ import TortureChecks
 
 /// The continuous backup of a simulated run, whose storage fails (rule 66).
 extension SimulatedRun {
-    private static let ledger = "ledger.db"
+    static let ledger = "ledger.db"
 
-    private var restored: String { self.cluster.directory + "/restored.db" }
+    var restored: String { self.cluster.directory + "/restored.db" }
 
     /// A deletion that has failed is repeated after 30 intervals, and can fail again.
     private var timeToDelete: Duration { self.cluster.plan.backupInterval * 130 }
 
     private func backup() async throws -> DqliteBackupReader {
-        try await DqliteBackupReader(.init(location: self.cluster.backupSite + "/backup"))
+        // The very first round can arrive after the next leader has begun another history.
+        var newest: (term: UInt64, backup: DqliteBackupReader)?
+        let all = try await DqliteBackupReader.all(in: .init(location: self.cluster.backupSite + "/backup"))
+        for backup in all where all.count > 1 {
+            let term = try await backup.lastEntry()?.term ?? .max
+            if term > newest?.term ?? 0 { newest = (term, backup) }
+        }
+        return newest?.backup ?? all[0]
     }
 
-    private func commit(_ step: Int, _ client: DqliteClient) async throws {
+    func commit(_ step: Int, _ client: DqliteClient) async throws {
         do {
             try await client.database(named: Self.ledger).transact(Ledger.statements(of: step))
         } catch {
@@ -152,7 +159,8 @@ extension SimulatedRun {
         }
         var settings = DqliteNodeConfiguration.ContinuousBackup()
         settings.storage = FlakyStorage(in: self.cluster.directory, seed: UInt64(last))
-        let (flaky, backup, file) = (try await DqliteBackupReader(settings), try await self.backup(), self.restored)
+        let (backup, file) = (try await self.backup(), self.restored)
+        let flaky = try await DqliteBackupReader(settings, cluster: backup.historyName)
         if !backup.gaps.isEmpty { self.cluster.report(.lost, "the backup has gaps: \(backup.gaps)") }
         await self.checkTimes(of: backup)
         var reached = 0

@@ -118,6 +118,8 @@ struct SimulatedRun: Sendable {
         if plan.ordeals.contains(.badDaysOfBackup) { await self.requireRecovery() }
         // Any earlier, these writes could wake an observer or a backup that is stuck.
         try await self.examinePrograms()
+        if plan.ordeals.contains(.clone) { try await self.surviveClone(client, &random) }
+        if plan.ordeals.contains(.emptyLocation) { try await self.surviveEmptyLocation(client, after: last, &random) }
         if plan.ordeals.contains(.fullDisks) {
             try await self.surviveFullDisks(client, &random)
             await self.requireRecovery()

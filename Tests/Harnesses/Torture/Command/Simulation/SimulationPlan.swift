@@ -11,12 +11,14 @@ struct SimulationPlan: Sendable {
     /// Faults that do not end by themselves, or that need a whole cluster for several steps.
     enum Ordeal: CaseIterable {
         case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers, damagedMajority, otherMembers
+        case clone, emptyLocation
     }
 
     /// The ordeals of the dense seeds, by their position among 24.
     private static let ordeals: [Int: Ordeal] = [
         2: .lastingFault, 6: .badDaysOfBackup, 9: .damagedMajority, 10: .fullDisks, 14: .lostDatabase,
-        18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks,
+        18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks, 4: .clone, 16: .clone, 8: .emptyLocation,
+        20: .emptyLocation,
     ]
 
     /// The machines of the first voters.
@@ -77,7 +79,8 @@ struct SimulationPlan: Sendable {
         let ordeal = Self.ordeals[position]
         (self.isDense, self.hasCrowd) = (!isLong, position % 6 < 2)
         let odds: [Ordeal: Int] = [
-            .lastingFault: 67, .badDaysOfBackup: 100, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17,
+            .lastingFault: 67, .badDaysOfBackup: 100, .fullDisks: 33, .lostDatabase: 25, .lossOfOthers: 17, .clone: 33,
+            .emptyLocation: 33,
         ]
         self.ordeals = Ordeal.allCases.filter { isLong ? random.chance(odds[$0] ?? 0) : $0 == ordeal }
         let seconds = isLong ? random.pick([30, 60, 90]) : risksData ? 30 : ordeal != nil ? 8 : 20

@@ -7,7 +7,7 @@ enum Situation: String, CaseIterable, Sendable {
     case endedSession, endedWriter, indexWithDefinitions, adoptedVersion, deferredReindex, overload
     case lastingFault, fullDisksOfAll, lossOfOtherDisks, unknownOutcome
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
-    case ambiguousTime, lastWholeState, fullStorage, orderlyStop
+    case ambiguousTime, lastWholeState, fullStorage, orderlyStop, refusedClone, emptyLocation, severalHistories
     case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage, examinedProcess
 
     // Nodes log these.

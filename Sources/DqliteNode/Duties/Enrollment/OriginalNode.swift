@@ -1,0 +1,104 @@
+import DqliteFiles
+import DqliteLog
+import DqliteProtocol
+import DqliteRaft
+import Logging
+import NIOCore
+
+/// Looks for the node from which a data directory was copied. Only that node can tell a copy from a move (rule 75).
+struct OriginalNode: Sendable {
+    let directory: DataDirectory
+    let peers: PeerClient
+
+    /// How long a node that has moved keeps greeting its former address.
+    private static let patience: Duration = .seconds(600)
+
+    /// Throws an error if the directory is a copy. Call this before anything changes or repairs it.
+    ///
+    /// - Returns: The address of the last start, if that was another one.
+    func checkBeforeStart(of node: Greeter.Node) async throws -> String? {
+        let (mark, identity) = try await blocking {
+            (try? Files.read(self.directory.copyMark, maximumSize: 4096), try self.directory.identity())
+        }
+        if let mark { throw self.refusal(original: String(decoding: mark, as: UTF8.self)) }
+        // An imported directory has port 0 until its first start.
+        guard let identity, identity.address != node.address, !identity.address.hasSuffix(":0") else { return nil }
+        var node = node
+        node.directory = DirectoryID(rawValue: identity.directoryID)
+        guard await self.twin(of: node, in: nil, at: identity.address) != nil else { return identity.address }
+        // After "dqlite recover", only the log knows that the directory belongs to another cluster.
+        let stored = try await blocking { Log.readableConfigurations(ofDirectory: self.directory.log) }
+        let cluster = identity.cluster(with: (try? stored.last?.decoded()) ?? Configuration())
+        guard let isProven = await self.twin(of: node, in: cluster, at: identity.address) else { return nil }
+        throw await self.giveUp(original: identity.address, isProven: isProven)
+    }
+
+    /// Keeps looking, because the original may have been down or cut off at the start. Throws an error if it responds
+    /// while it is still the member. Later, either node may have the data that matters, so both only warn.
+    func watch(from former: String?, _ member: Membership) async throws {
+        let end: ContinuousClock.Instant = .now + Self.patience
+        try await member.state.wait(until: { $0.isRunning })
+        try await Backoff(first: .milliseconds(250), longest: .seconds(2)).retry {
+            var seat: String? { member.driver.view.configuration[member.id]?.address }
+            let isMoving = seat != nil && seat != member.address
+            guard let address = isMoving ? seat : former, isMoving || .now < end else { return true }
+            guard let isProven = await self.twin(of: member.greeter.node, in: member.greeter.cluster, at: address)
+            else {
+                return false
+            }
+            if seat == address { throw await self.giveUp(original: address, isProven: isProven) }
+            member.greeter.noteCopy(at: address)
+            return false
+        }
+    }
+
+    /// Returns `nil` unless another process with the same directory responds at an address. Otherwise, returns whether
+    /// it has proved that it knows the secret.
+    ///
+    /// - Parameter cluster: The cluster to which it must belong, or `nil` for any.
+    private func twin(of node: Greeter.Node, in cluster: ClusterID?, at address: String) async -> Bool? {
+        // Any program can have the address now, so its response is no error.
+        let greeter = Greeter(node, cluster: cluster, logger: Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() })
+        let greeting = self.peers.dialPeer(address, self.peers.eventLoops.next()).flatMap { channel in
+            greeter.introduce(to: channel, expecting: node.id).always { _ in channel.close(promise: nil) }
+        }
+        // A silent address must not delay the end of the node.
+        let (results, continuation) = AsyncStream.makeStream(of: Result<PeerHello, any Error>.self)
+        greeting.whenComplete { continuation.yield($0) }
+        let (other, isProven): (PeerHello, Bool)
+        switch await results.first(where: { _ in true }) {
+        case .success(let hello): (other, isProven) = (hello, true)
+        case .failure(PeerError.copyWithOtherSecret(let hello)): (other, isProven) = (hello, false)
+        default: return nil
+        }
+        return node.isCopy(other) && other.cluster != nil && cluster ?? other.cluster == other.cluster ? isProven : nil
+    }
+
+    /// Marks the directory, because a supervisor would start the copy again until its original happens to be down.
+    private func giveUp(original address: String, isProven: Bool) async -> DqliteNodeError {
+        var error = self.refusal(original: address)
+        // Without the secret, anybody could have echoed the greeting, and the copy cannot take a place anyway.
+        guard isProven else { return error }
+        do {
+            try await blocking { try self.directory.replace(self.directory.copyMark, with: Array(address.utf8)) }
+        } catch let failure {
+            error.message += "; do not start this node again, because it cannot record that: \(failure)"
+        }
+        return error
+    }
+
+    private func refusal(original address: String) -> DqliteNodeError {
+        DqliteNodeError(
+            .identity,
+            """
+            \(self.directory.path) is a copy, and has run beside its original at \(address.printable); to make it a \
+            cluster of its own, run "dqlite recover" on it; to move the node, stop it first, and copy it to an empty \
+            directory; see "Clone a cluster" in docs/operations.md
+            """)
+    }
+}
+
+extension DataDirectory {
+    /// The path of a file with the address of the original, if the directory is known to be a copy.
+    var copyMark: String { self.path + "/copy-of" }
+}
