@@ -250,6 +250,8 @@ public final class DqliteTestCluster: Sendable {
         let address = self.network.address(of: id) ?? .hostname(Self.unusedHost(), port: 0)
         var configuration = DqliteNodeConfiguration(address: address, dataDirectory: "\(self.directory)/\(id)")
         configuration.id = id
+        // The log preallocates its files, and many tests can run at the same time.
+        configuration.storage.logSegmentSize = 1 << 20
         let others = self.addresses
         configuration.start = others.isEmpty ? .automatic : .join(others, role: role)
         configuration.dial = { [network] in network.dial(from: id, to: $0, on: $1) }

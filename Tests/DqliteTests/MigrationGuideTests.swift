@@ -1,9 +1,11 @@
 import Dqlite
 import DqliteClient
+import DqliteNode
 import DqliteTesting
 import Foundation
 import Logging
 import ServiceLifecycle
+import Synchronization
 import TestSupport
 import TestTraits
 import Testing
@@ -48,6 +50,29 @@ private enum Migrations {
             ])
             try await client.migrate(migrations)
             #expect(try await client.value("SELECT count(year) FROM book", as: Int.self) == 0)
+        }
+    }
+
+    @Test func oldRowsSurviveTheMigrations() async throws {
+        let released = DqliteMigrations(Array(Migrations.all.migrations.prefix(1)))
+        try await DqliteTestCluster.with(nodes: 1, migrations: released) { _, database in
+            try await database.execute("INSERT INTO book (title) VALUES ('Emma')")
+            try await database.migrate(Migrations.all)
+            let year: Int? = try await database.value("SELECT year FROM book WHERE title = 'Emma'")
+            #expect(year == nil)
+        }
+    }
+
+    @Test func nodeOfATestNeedsLittleDisk() async throws {
+        let directory: Mutex<String> = Mutex("")
+        try await DqliteTestCluster.with(nodes: 1, migrations: Migrations.all) { configuration in
+            directory.withLock { $0 = configuration.dataDirectory }
+        } _: { _, _ in
+            let path: String = directory.withLock { $0 }
+            let sizes: [Int] = try FileManager.default.subpathsOfDirectory(atPath: path).compactMap {
+                try? URL(filePath: path + "/" + $0).resourceValues(forKeys: [.fileSizeKey]).fileSize
+            }
+            #expect((1..<4 << 20).contains(sizes.reduce(0, +)))
         }
     }
 
