@@ -19,6 +19,23 @@ struct OptimisticTransactionTests {
         }
     }
 
+    @Test func clientWithoutFollowerTakesNoLock() async throws {
+        let setup: DqliteMigration = DqliteMigration("1", sql: "CREATE TABLE account AS SELECT 1 AS id, 100 AS balance")
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([setup])) { _, client in
+            var seen: [Int] = []
+            try await client.withOptimisticTransaction { snapshot, writes in
+                let balance: Int = try await snapshot.value(Self.balance)
+                if seen.isEmpty {
+                    _ = try await Task.detached { try await client.execute("UPDATE account SET balance = 7") }.value
+                }
+                seen.append(balance)
+                writes.add("UPDATE account SET balance = \(balance + 1)")
+            }
+            #expect(seen == [100, 7])
+            #expect(try await client.value(Self.balance, as: Int.self) == 8)
+        }
+    }
+
     @Test func concurrentTransfersAreSerializable() async throws {
         try await Copies.with { copies in
             try await copies.withClient { client in

@@ -76,6 +76,8 @@ extension DqliteClient {
             let deadline: NIODeadline = try self.begin(options, onlyReads: use != .deferredSession).deadline
             onLeader.context.deadline = deadline
             member = try await self.readers.connection(until: deadline)
+            // An optimistic transaction needs a snapshot even without a follower, or it would take the write lock.
+            if member == nil, use == .deferredSession { member = try await self.board.leader(until: deadline) }
             if let lease = try await member?.lease(for: use, in: self.configuration.database, until: deadline) {
                 defer {
                     if use != .read { lease.connection.drop() }
