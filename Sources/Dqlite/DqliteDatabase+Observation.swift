@@ -30,6 +30,27 @@ extension DqliteDatabase {
         self.afterMigrations(self.client.observe(query, options: options, file: file, line: line), options, file, line)
     }
 
+    /// Returns a live query that also runs when `interval` has passed since its last run, even without a commit.
+    ///
+    /// Use this if the result depends on the time, as for jobs that are due later. The interval must be positive.
+    public func observe<Value>(
+        refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults, file: String = #fileID,
+        line: Int = #line, _ body: @escaping @Sendable (DqliteSnapshot) async throws -> Value
+    ) -> DqliteObservation<Value> {
+        self.observe(options: options, file: file, line: line, body).refreshing(every: interval)
+    }
+
+    /// Returns the rows of a query, and new ones whenever a commit or the time changes them.
+    ///
+    /// The query also runs when `interval` has passed since its last run. Its parameters stay the same, so get the time
+    /// in SQL, as in `due <= unixepoch()`. The interval must be positive.
+    public func observe(
+        _ query: DqliteQuery, refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults,
+        file: String = #fileID, line: Int = #line
+    ) -> DqliteObservation<[DqliteRow]> {
+        self.observe(query, options: options, file: file, line: line).refreshing(every: interval)
+    }
+
     private func afterMigrations<Value>(
         _ observation: DqliteObservation<Value>, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) -> DqliteObservation<Value> {

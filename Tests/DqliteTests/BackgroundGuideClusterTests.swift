@@ -18,6 +18,7 @@ struct BackgroundGuideClusterTests {
     @Test func pageShowsOnlyExamplesOfTheTests() throws {
         let page = try DocumentationPage("docs/background.md")
         let files = ["Tests/DqliteTests/Outbox.swift", "Tests/DqliteTests/BackgroundGuideClusterTests.swift"]
+            + ["Tests/DqliteTests/RefreshTests.swift"]
         #expect(try page.examples(missingFrom: files) == [])
         #expect(try page.examples(missingFrom: [files[0]]).contains(page.examples[0]) == false)
     }

@@ -24,6 +24,14 @@ public struct DqliteObservation<Element>: AsyncSequence, Sendable {
     package var hasFixedQueries: Bool = false
     /// Runs before the first result.
     package var prepare: @Sendable () async throws -> Void = {}
+    /// The time after which the query runs again without a commit, or `nil` if it waits for one.
+    var refreshInterval: Duration?
+
+    package func refreshing(every interval: Duration) -> DqliteObservation {
+        var observation: DqliteObservation = self
+        observation.refreshInterval = interval
+        return observation
+    }
 
     /// Waits for the results.
     public struct AsyncIterator: AsyncIteratorProtocol {
@@ -75,5 +83,26 @@ extension DqliteClient {
         }
         observation.hasFixedQueries = true
         return observation
+    }
+
+    /// Returns a live query that also runs when `interval` has passed since its last run, even without a commit.
+    ///
+    /// Use this if the result depends on the time, as for jobs that are due later. The interval must be positive.
+    public func observe<Value>(
+        refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults, file: String = #fileID,
+        line: Int = #line, _ body: @escaping @Sendable (DqliteSnapshot) async throws -> Value
+    ) -> DqliteObservation<Value> {
+        self.observe(options: options, file: file, line: line, body).refreshing(every: interval)
+    }
+
+    /// Returns the rows of a query, and new ones whenever a commit or the time changes them.
+    ///
+    /// The query also runs when `interval` has passed since its last run. Its parameters stay the same, so get the time
+    /// in SQL, as in `due <= unixepoch()`. The interval must be positive.
+    public func observe(
+        _ query: DqliteQuery, refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults,
+        file: String = #fileID, line: Int = #line
+    ) -> DqliteObservation<[DqliteRow]> {
+        self.observe(query, options: options, file: file, line: line).refreshing(every: interval)
     }
 }

@@ -27,6 +27,8 @@ final class Observer<Value> {
     private var digest: Int?
     /// The earliest time for the next run. A query thus takes at most half of the time.
     private var nextRun = NIODeadline.distantPast
+    /// The time of the next run if no commit causes one before, or `nil` without an interval.
+    private var nextRefresh: NIODeadline?
     /// The mark of the client's writes when the last result was returned, or `nil` if that result had no rows.
     private var writeMark: UInt64?
     /// The number of results in a row that were equal to the one before.
@@ -110,6 +112,9 @@ final class Observer<Value> {
             guard self.client.configuration.connection.encoding == .protobuf else {
                 throw DqliteError(.invalidQuery, reason: "the dqlite encoding does not support live queries")
             }
+            if let interval = self.observation.refreshInterval, interval <= .zero {
+                throw DqliteError(.invalidConfiguration, reason: "refreshingEvery must be positive, not \(interval)")
+            }
         } catch {
             throw error.at(file: self.observation.file, line: self.observation.line)
         }
@@ -118,10 +123,25 @@ final class Observer<Value> {
 
     private func awaitChange() async throws {
         guard let change = self.change.take() else { return }
-        try await self.interruptible { () throws(DqliteError) in try await change.end() }
+        try await self.interruptible { () throws(DqliteError) in try await self.awaitEnd(of: change) }
         let rest = self.nextRun - self.client.now
         // A timer would delay a short query by more than its duration.
         if rest > .milliseconds(1) { await self.client.board.eventLoop.wait(for: Duration(rest)) }
+    }
+
+    /// Waits until the node reports a change, or a refresh is due.
+    private func awaitEnd(of change: any PendingRequest) async throws(DqliteError) {
+        guard let deadline = self.nextRefresh else { return try await change.end() }
+        let timer: Scheduled<Void> = self.client.board.eventLoop.scheduleTask(deadline: deadline) {
+            change.completion.complete(.failure(DqliteError(.cancelled)))
+        }
+        defer { timer.cancel() }
+        do throws(DqliteError) { try await change.end() } catch {
+            guard error.code == .cancelled, !Task.isCancelled else { throw error }
+            // The node may be checking the reads on a snapshot of this session, so the next run needs a new one.
+            change.link.cancel(change.id)
+            self.session.take()?.drop()
+        }
     }
 
     /// Runs the closure on a new snapshot, and asks the node to report the next change.
@@ -176,7 +196,9 @@ final class Observer<Value> {
             self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
         }
         let now = self.client.now
-        self.nextRun = now + (isNew ? .zero : min(now - start, .seconds(1)))
+        let pause: TimeAmount = min(now - start, .seconds(1))
+        self.nextRun = now + (isNew ? .zero : pause)
+        self.nextRefresh = self.observation.refreshInterval.map { now + max(TimeAmount(clamping: $0), pause) }
         return (value, summary)
     }
 
