@@ -96,6 +96,28 @@ struct SwiftGuideTests {
         }
     }
 
+    @Test func parentHasItsChildren() async throws {
+        try await self.withDatabase { database in
+            try await database.execute("INSERT INTO sale VALUES (7, 1, 499, NULL); INSERT INTO item VALUES (2, 0, '')")
+            struct Sale: Decodable {
+                var number: Int
+                var price: DqliteMoney
+            }
+            struct Item: Decodable, DqliteRecord {
+                var id: Int
+                var sales: [Sale]
+            }
+
+            let query: DqliteQuery = """
+                SELECT id, (SELECT json_group_array(json_object('number', number, 'price', cents))
+                    FROM sale WHERE sale.item = item.id) AS sales
+                FROM item
+                """
+            let items = try await database.records(query, as: Item.self).collect()
+            #expect(items.map { $0.sales.map { "\($0.number) \($0.price)" } } == [["7 4.99"], []])
+        }
+    }
+
     @Test func orderIsStoredOnce() async throws {
         struct SoldOut: Error {}
         func order(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws {
@@ -212,14 +234,14 @@ struct SwiftGuideTests {
     struct Loan: Codable, DqliteCodable {
         @DqliteAsColumn var reader: UUID
         @DqliteAsColumn var due: Date?
-        @DqliteAsColumn var fee: DqliteStored<DqliteForm.Cents>
+        var fee: DqliteMoney
     }
 
     enum Satoshis: DqliteFixedPointForm { static let decimalPlaces = 8 }
 
     @Test func ownFormsAreStored() async throws {
         try await self.withDatabase { database in
-            let (file, loan) = (URL(filePath: "/a b"), Loan(reader: UUID(), due: nil, fee: .init(2)))
+            let (file, loan) = (URL(filePath: "/a b"), Loan(reader: UUID(), due: nil, fee: .init(cents: 200)))
             let forms: DqliteQuery = """
                 SELECT \(DqliteStored<FilePath>(file)) || (\(loan) ->> 'fee') || \(DqliteStored<Satoshis>(3))
                 """
@@ -267,11 +289,11 @@ struct SwiftGuideTests {
             let amount = try #require(Decimal(string: "1.123456789012345678"))
             let sales = (1...25).map { ($0, 1, amount) }
             try await database.execute("INSERT INTO sale (number, item, amount) \(rows: sales)")
-            let price = DqliteStored<DqliteForm.Cents>(Decimal(5997) / 100)
+            let price = DqliteMoney(cents: 59_97)
             try await database.execute("UPDATE sale SET cents = \(price)")
             let sum: DqliteQuery = "SELECT coalesce(sum(cents), 0) FROM sale"
-            let revenue = try await database.value(sum, as: DqliteStored<DqliteForm.Cents>.self)
-            #expect(revenue.value == Decimal(string: "1499.25"))
+            let revenue = try await database.value(sum, as: DqliteMoney.self)
+            #expect(revenue.decimal == Decimal(string: "1499.25"))
             let amounts = try await database.values("SELECT amount FROM sale WHERE amount NOTNULL", as: Decimal.self)
             #expect(try await amounts.reduce(0, +) == Decimal(string: "28.08641972530864195"))
         }

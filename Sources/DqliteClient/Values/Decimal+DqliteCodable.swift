@@ -7,7 +7,7 @@
 /// A decimal number is stored as TEXT without an exponent or trailing zeros, for example `19.9`. Equal numbers
 /// therefore have equal text.
 ///
-/// > Important: For money, prefer ``DqliteForm/Cents``. A comparison with a parameter is numeric, but `ORDER BY`,
+/// > Important: For money, prefer ``DqliteMoney``. A comparison with a parameter is numeric, but `ORDER BY`,
 /// `min`, and `max` of a `TEXT` column compare text, so 10 comes before 9. SQLite rounds the number to a REAL in a
 /// column with a type such as `DECIMAL`, `NUMERIC`, or `MONEY`, and in arithmetic.
 extension Decimal: DqliteDecodable, DqliteEncodable {

@@ -18,11 +18,17 @@ public protocol DqliteFixedPointForm: DqliteStoredForm where Value == Decimal {
 extension DqliteFixedPointForm {
     /// Encodes the number of units. The statement fails if the value has more decimal places, or is too large.
     public static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {
-        guard let units = DecimalText("\(value)e\(self.decimalPlaces)").flatMap({ Int64($0.text) }) else {
+        guard let units = self.units(in: value.description) else {
             return bindings.appendInvalid(
-                "the Decimal has more than \(self.decimalPlaces) decimal places, or does not fit into an INTEGER")
+                "the Decimal has more than \(self.decimalPlaces) decimal places, or does not fit into an INTEGER; "
+                    + "Swift rounds a literal with a fraction to a Double, so use Decimal(string:)")
         }
         bindings.append(.integer(units))
+    }
+
+    /// Returns a number in the smallest unit, or `nil` if that is not an `Int64`.
+    static func units(in text: String) -> Int64? {
+        DecimalText("\(text)e\(self.decimalPlaces)").flatMap { Int64($0.text) }
     }
 
     /// Decodes an INTEGER.
