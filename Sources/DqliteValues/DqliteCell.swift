@@ -1,4 +1,5 @@
 public import NIOCore
+package import Synchronization
 
 /// A value of a row, with its column. TEXT and BLOB values share the memory of the result.
 public struct DqliteCell: Sendable {
@@ -95,6 +96,11 @@ public final class DqliteColumns: Sendable {
     /// The value is `nil` unless the call has set ``DqliteCallOptions/includesDeclaredTypes``. It is also `nil` with
     /// the dqlite encoding, and if the node is too old.
     public let declaredTypes: [String]?
+
+    /// The last type of record that was found to read these columns in order.
+    package let recordInOrder: Atomic<ObjectIdentifier?> = Atomic(nil)
+    /// The last type of record that needs another order, and the index of the column for each of its properties.
+    package let reorderedRecord: Mutex<(type: ObjectIdentifier, indexes: [Int])?> = Mutex(nil)
 
     package init(names: [String], declaredTypes: [String]? = nil) {
         (self.names, self.declaredTypes) = (names, declaredTypes)

@@ -25,6 +25,16 @@ public protocol DqliteRecord: Sendable {
     ///
     /// - Throws: ``DqliteDecodingError`` if a type cannot represent its value, or if there are too few columns.
     init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError)
+
+    /// The names of the columns that a generated row decodes, in order. For other records, this is empty.
+    ///
+    /// If a result has one of these columns in another place, the row is decoded by the names. That fails unless each
+    /// name occurs exactly once.
+    static var dqliteColumns: [String] { get }
+}
+
+extension DqliteRecord {
+    public static var dqliteColumns: [String] { [] }
 }
 
 /// Decodes the columns of a row in order, in a single pass over the received bytes.
@@ -33,6 +43,8 @@ public struct DqliteRowDecoder {
     /// The source location of the code that decodes the row, for errors.
     @usableFromInline let file: String
     @usableFromInline let line: Int
+    /// The remaining cells in reverse, if the record needs another order. `cells` is then at its end.
+    @usableFromInline var reordered: [DqliteCell]?
 
     @usableFromInline
     init(_ row: DqliteRow, file: String, line: Int) {
@@ -49,9 +61,22 @@ public struct DqliteRowDecoder {
         _ type: Value.Type = Value.self
     ) throws(DqliteDecodingError) -> Value {
         guard self.cells.column < self.cells.columnCount else {
+            if let cell = self.reordered?.popLast() { return try Value.decode(from: cell) }
             throw self.cells.row.columnIsMissing(for: type, file: self.file, line: self.line)
         }
         return try self.cells.decode(type, file: self.file, line: self.line)
+    }
+
+    /// Skips the next `count` columns and returns `true` if all are NULL, as for the missing row of an outer join.
+    public mutating func skipNulls(_ count: Int) -> Bool {
+        var rest: DqliteRowDecoder = self
+        for _ in 0..<count where rest.nextCell()?.dataType != .null { return false }
+        self = rest
+        return true
+    }
+
+    private mutating func nextCell() -> DqliteCell? {
+        self.cells.column < self.cells.columnCount ? self.cells.next() : self.reordered?.popLast()
     }
 
     /// Returns the cells of all columns that have not been decoded yet.
@@ -60,7 +85,7 @@ public struct DqliteRowDecoder {
     }
 
     /// Returns the error of a type that cannot be created from the row.
-    func rejection<Record>(of type: Record.Type) -> DqliteDecodingError {
+    func rejection(of type: Any.Type) -> DqliteDecodingError {
         DqliteDecodingError(
             .invalidRecord, columnName: "", columnIndex: -1, targetType: "\(type)", valueType: nil, file: self.file,
             line: self.line)
@@ -76,6 +101,7 @@ extension DqliteRow {
         _: Record.Type = Record.self, file: String = #fileID, line: Int = #line
     ) throws(DqliteDecodingError) -> Record {
         var decoder = DqliteRowDecoder(self, file: file, line: line)
+        try decoder.arrangeColumns(for: Record.self)
         return try Record(from: &decoder)
     }
 }
