@@ -2,11 +2,13 @@
 ///
 /// Each line is a setting, and `#` starts a comment:
 /// ```
-/// defaults: 3
+/// defaults: 4
 /// access: public
 /// import: Money
 /// type: DATETIME Date unix-seconds
 /// column: bookmark.url URL
+/// table: bookmark Bookmark
+/// dropped: bookmark_audit
 /// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
@@ -43,6 +45,10 @@ struct Configuration {
     /// The declared types in ``types``, with their places in the file.
     private(set) var declaredTypes: [SourceFile.Word] = []
     private(set) var columns: [ColumnType] = []
+    /// The names for the structs of tables.
+    private(set) var tables: [(table: String, type: String, offset: Int)] = []
+    /// The triggers and indexes that a migration may lose, in lowercase.
+    private(set) var dropped: Set<String> = []
     private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
     private(set) var collations: [String] = []
     private(set) var extensions: [SourceFile.Word] = []
@@ -115,17 +121,20 @@ struct Configuration {
         case ("column", 2...), ("id", 2...), ("enum", 2...):
             try self.addColumn(ColumnType.Kind(rawValue: name) ?? .column, Array(words))
             return "column " + values[0].lowercased()
+        case ("table", 2...) where SwiftName.isIdentifier(values[values.count - 1]):
+            let table: String = try Self.name(words.dropLast())
+            self.tables.append((table, values[values.count - 1], words[1].offset))
+            return "table " + table.lowercased()
+        case ("dropped", 1...):
+            self.dropped.insert(try Self.name(words).lowercased())
+            return nil
         case ("function", 1...), ("aggregate", 1...):
             let function = try DeclaredFunction(words, isAggregate: name == "aggregate")
             self.functions.removeAll { ($0.0.name, $0.0.arguments.count) == (function.name, function.arguments.count) }
             self.functions.append((function, words[1].offset))
             return "function \(function.name) \(function.arguments.count)"
         case ("collation", 1...):
-            let sql = SQLText(values.joined(separator: " "))
-            guard let collation = sql.count == 1 ? sql.name(0) : values.count == 1 ? values[0] : nil else {
-                throw Mistake(words[1].offset, "expected one name; put a name with spaces in double quotes")
-            }
-            self.collations.append(collation)
+            self.collations.append(try Self.name(words))
             return nil
         case ("extension", 1...):
             self.extensions.append(SourceFile.Word(text: values.joined(separator: " "), offset: words[1].offset))
@@ -135,6 +144,15 @@ struct Configuration {
             throw Mistake(
                 key.offset, "unknown setting \(name)" + Suggestion.hint(for: name, in: Self.examples.keys.sorted()))
         }
+    }
+
+    /// Parses a name in SQL, which can have quotes.
+    private static func name(_ words: ArraySlice<SourceFile.Word>) throws(Mistake) -> String {
+        let sql: SQLText = SQLText(words.map(\.text).joined(separator: " "))
+        guard let name = sql.count == 1 ? sql.name(0) : words.count == 1 ? words.first?.text : nil else {
+            throw Mistake(words[words.startIndex].offset, "expected one name; put a name with spaces in double quotes")
+        }
+        return name
     }
 
     private mutating func addType(_ words: [SourceFile.Word]) throws(Mistake) -> String {
@@ -170,8 +188,8 @@ struct Configuration {
     }
 
     private static let examples = [
-        "access": "public", "defaults": "3", "import": "MODULE", "rows": "conforming",
-        "type": "DECLARED_TYPE SWIFT_TYPE",
+        "access": "public", "defaults": "4", "import": "MODULE", "rows": "conforming",
+        "type": "DECLARED_TYPE SWIFT_TYPE", "table": "TABLE SWIFT_TYPE", "dropped": "TRIGGER_OR_INDEX",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",
     ]

@@ -50,18 +50,20 @@ package struct QueryGeneration: Sendable {
         // This replaces functions that migrations may call.
         FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
-            var schema = try Schema(database, types: TypeMap(settings.types))
+            var schema = try Schema(database, types: TypeMap(settings.types, settings.defaults ?? .first))
             schema.functions = settings.functions.map(\.function)
             let enums = try schema.apply(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)
-            self.generate(queries, settings, analyzer)
-            var file = SwiftFile(source: "Migrations", settings, types: [])
+            var tables: TableRows? = TableRows(settings, analyzer, &self.log)
+            self.generate(queries, settings, analyzer, &tables)
+            var file = SwiftFile(source: "Migrations", settings, types: tables?.typeNames ?? [])
             MigrationCode(
                 migrations: runner.migrations, schema: schema, enums: enums, declarations: declarations.expressions,
                 access: settings.access
             ).write(&file)
+            for row in tables?.code ?? [] { row.write(&file) }
             self.files.append(File(name: Self.outputName("Migrations"), text: file.text))
         } catch {
             self.log.error(migrations.last ?? SourceFile(path: "Migrations", bytes: []), 0, error.message)
@@ -78,13 +80,16 @@ package struct QueryGeneration: Sendable {
         var log = self.log
         database.define(settings, &log)
         var runner = MigrationRunner(database, computingRows: computingRows)
+        runner.losses.accepted = settings.dropped
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
         (self.log, database.computesRows) = (log, false)
         return hasSchema && !log.hasErrors ? runner : nil
     }
 
-    private mutating func generate(_ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer) {
+    private mutating func generate(
+        _ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer, _ tables: inout TableRows?
+    ) {
         var advice = DefaultsAdvice(settings, analyzer)
         var names: [String: String] = [:]
         var rows = SharedRows()
@@ -109,13 +114,14 @@ package struct QueryGeneration: Sendable {
                         let place = other == fileName ? "this file" : "\(other).sql"
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
-                    var function = try analyzer.function(for: query, &self.log)
+                    var (function, flow) = try analyzer.analyze(query, &self.log)
                     advice.check(function, of: query, &self.log)
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
                     if let type = query.rowType, needed.contains(type.text) {
                         throw Mistake(type.offset, "the generated code needs the type \(type.text); rename the row")
                     }
+                    try tables?.apply(to: &function, of: query, flow)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
                 } catch {

@@ -82,7 +82,7 @@ import Testing
         let second = SampleSchema.generate(both, settings: "defaults: 2")
         #expect(second.messages == [] && second.code.contains("x: Double"))
         #expect(SampleSchema.generate("SELECT title FROM book", settings: "").messages == [])
-        #expect(SampleSchema.generate(sql, settings: "defaults: 4").messages.joined().contains("one of 1, 2, 3"))
+        #expect(SampleSchema.generate(sql, settings: "defaults: 5").messages.joined().contains("one of 1, 2, 3, 4"))
     }
 
     @Test func lineRemovesDeprecatedFormsAndAddsConformances() {

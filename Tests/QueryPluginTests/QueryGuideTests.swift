@@ -14,6 +14,7 @@ struct QueryGuideTests {
         let page = try DocumentationPage("docs/queries.md")
         let files = [
             "QueryGuideTests.swift", "Migrations/0001_create_bookmark.sql", "Queries/Bookmarks.sql", "queries.conf",
+            "Migrations/0003_create_invoice.sql", "Queries/Invoices.sql", "TableRecordTests.swift",
         ]
         let languages: Set = ["swift", "sql", "conf"]
         #expect(Set(page.examples.map(\.language)) == languages)

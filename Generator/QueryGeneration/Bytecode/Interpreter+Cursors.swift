@@ -15,7 +15,7 @@ extension Interpreter {
         case .column, .vColumn:
             let value = self.column(p2, of: p1, state)
             if self.defaults != .first, self.hasNoRows(p1, state) { return nil }
-            self.write(p3, value, &state)
+            self.write(p3, self.traced(value, on: state.cursors[p1]), &state)
         case .rowid, .idxRowid: self.write(p2, self.rowID(of: p1, state), &state)
         case .makeRecord:
             self.convert(instruction.p4, from: p1, &state)
@@ -147,7 +147,8 @@ extension Interpreter {
             classes: value.classes, origin: value.origin, parameters: self.parameters(in: value),
             record: self.defaults == .first ? -1 : value.record, isJSON: value.isJSON,
             isComputed: value.writer >= 0
-                && [.add, .subtract, .multiply, .divide].contains(self.program[Int(value.writer)].opcode))
+                && [.add, .subtract, .multiply, .divide].contains(self.program[Int(value.writer)].opcode),
+            sources: value.sources)
     }
 
     /// Returns the value of ``Value/parameter`` for a field. A field can contain several parameters, as in
@@ -200,7 +201,8 @@ extension Interpreter {
         if let fact = state.facts.first(where: { $0.source == source }) { classes = classes & fact.classes }
         return Value(
             classes: classes, isJSON: field.isJSON, origin: field.origin,
-            parameter: self.parameter(of: field), source: source, record: field.record)
+            parameter: self.parameter(of: field), source: source, record: field.record, sources: self.sources(of: field)
+        )
     }
 
     private func rowID(of cursor: Int, _ state: MachineState) -> Value {
@@ -210,7 +212,7 @@ extension Interpreter {
         let origin = self.relations[relation].rowID
         return Value(
             classes: position.canBeOnNullRow ? .integer | .null : .integer, origin: origin,
-            source: Self.source(cursor, 0x7fff, origin))
+            source: Self.source(cursor, 0x7fff, origin), sources: self.sources(of: origin))
     }
 
     // MARK: Writes
@@ -221,6 +223,7 @@ extension Interpreter {
         for (index, field) in fields.enumerated() {
             if index == self.relations[relation].fields.count {
                 self.relations[relation].fields.append(field)
+                self.relations[relation].fields[index].sources = self.sources(of: field)
                 hasGrown = true
                 continue
             }
@@ -230,10 +233,12 @@ extension Interpreter {
             let new = field.parameters.filter { !known.parameters.contains($0) }
             let record = Value.record(known.record, or: field.record)
             let isJSON = known.isJSON || field.isJSON
+            let sources: Sources? = Sources.union(known.sources, self.sources(of: field))
             guard
                 classes != known.classes || origin != known.origin || !new.isEmpty || record != known.record
-                    || isJSON != known.isJSON
+                    || isJSON != known.isJSON || sources !== known.sources
             else { continue }
+            known.sources = sources
             known.isJSON = isJSON
             known.record = record
             known.classes = classes
@@ -268,6 +273,7 @@ extension Interpreter {
         }
         let columns = self.relations[target].fields
         for (index, field) in fields.enumerated() where index < columns.count {
+            self.traceStore(field, in: columns[index].origin)
             if field.isComputed, let column = columns[index].origin.column { self.computedColumns.insert(column) }
             for parameter in field.parameters {
                 self.uses[parameter, default: [:]][position << 8 | index] = Use(
@@ -293,8 +299,11 @@ extension Interpreter {
             guard !classes.isEmpty else { continue }
             state.registers[register].classes = classes
             state.registers[register].origin = column.origin
+            state.registers[register].sources = self.sources(of: column)
         }
-        if instruction.p3 < state.registers.count { state.registers[instruction.p3].origin = rowID }
+        guard instruction.p3 < state.registers.count else { return }
+        state.registers[instruction.p3].origin = rowID
+        state.registers[instruction.p3].sources = self.sources(of: rowID)
     }
 
     // MARK: Uses of parameters
@@ -326,7 +335,7 @@ extension Interpreter {
                 if instruction.opcode != .noConflict, !self.relations[relation].isOpen {
                     let stored = Value(
                         classes: field.classes, isJSON: field.isJSON, origin: field.origin,
-                        parameter: self.parameter(of: field))
+                        parameter: self.parameter(of: field), sources: self.sources(of: field))
                     self.record([stored, key], at: position << 8 | index & 0xff)
                 }
                 guard key.parameter == 0 else { continue }
@@ -408,6 +417,7 @@ extension Interpreter {
                 self.columns[index].classes = self.columns[index].classes | value.classes
                 self.columns[index].origin = self.columns[index].origin.joined(with: value.origin, in: self.schema)
             }
+            self.columns[index].sources = Sources.union(self.columns[index].sources, value.sources)
         }
     }
 }

@@ -10,6 +10,9 @@ extension Interpreter {
     ) {
         while state.registers.count <= register { state.registers.append(Value()) }
         state.registers[register] = value
+        if let flow = self.flow, value.sources == nil, !value.classes.notNull.isEmpty {
+            state.registers[register].sources = self.newSources(flow)
+        }
         if let index = self.flagOfRegister[register] { state.flags[index] = Int32(truncatingIfNeeded: flag) }
         if self.keyRegisters.contains(register) {
             for cursor in state.cursors.indices where state.cursors[cursor].key.contains(register) {

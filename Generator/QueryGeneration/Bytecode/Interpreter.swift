@@ -64,7 +64,7 @@ final class Interpreter {
     private var states: [[MachineState]]
     private var queue: [(instruction: Int, state: Int)] = []
     private var isJumpTarget: [Bool]
-    private var remainingSteps = 60_000
+    var remainingSteps = 60_000
     /// Whether the program did something that the analysis does not support.
     var hasFailed = false
     /// Whether the first defaults took rows from a sorter for NULL, so that ``columns`` can lack possible values.
@@ -80,6 +80,8 @@ final class Interpreter {
     var rowIDKeys: Set<Int> = []
     /// The columns in which the statement stores the result of arithmetic.
     var computedColumns: Set<Int> = []
+    /// The record of ``trace()``, or `nil` in other runs.
+    var flow: DataFlow?
 
     init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
         self.defaults = defaults
@@ -133,6 +135,7 @@ final class Interpreter {
         while position < self.program.count {
             self.remainingSteps -= 1
             if self.remainingSteps < 0 { self.hasFailed = true }
+            if let flow = self.flow { self.traceOperands(at: position, state, flow) }
             guard !self.hasFailed, let next = self.run(position, &state) else { return }
             if next < self.program.count, self.isJumpTarget[next] { return self.enter(next, state) }
             position = next

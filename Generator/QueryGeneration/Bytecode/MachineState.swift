@@ -22,6 +22,8 @@ struct Value {
     var source: Int32 = 0
     /// The relation whose row the register contains, or -1 if it contains no row.
     var record: Int32 = -1
+    /// Where the value comes from, or `nil` unless the interpreter records a ``DataFlow``.
+    var sources: Sources?
 
     static let null = Value(classes: .null)
 
@@ -33,6 +35,7 @@ struct Value {
             && self.source == other.source && self.origin == other.origin && self.isStepped == other.isStepped
             && self.isNonZero == other.isNonZero && self.parameter == other.parameter && self.record == other.record
             && self.isNeverNumber == other.isNeverNumber && self.writer == other.writer && self.isJSON == other.isJSON
+            && self.sources === other.sources
     }
 
     func joined(with other: Value, in schema: Schema) -> Value {
@@ -52,6 +55,7 @@ struct Value {
         if self.source != other.source { result.source = 0 }
         if self.writer != other.writer { result.writer = -1 }
         result.record = Self.record(self.record, or: other.record)
+        result.sources = Sources.union(self.sources, other.sources)
         return result
     }
 

@@ -98,7 +98,7 @@ enum Opcode: UInt8, CaseIterable {
     var usesP4: Bool {
         switch self {
         case .function, .pureFunc, .aggStep, .aggInverse, .aggValue, .aggFinal, .affinity, .makeRecord, .vOpen,
-            .vUpdate, .vFilter, .typeCheck, .openEphemeral,
+            .vUpdate, .vFilter, .typeCheck, .openEphemeral, .haltIfNull,
             .seekGE, .seekGT, .seekLE, .seekLT, .found, .notFound, .noConflict, .idxLE, .idxGT, .idxLT, .idxGE, .real,
             .int64, .string8, .variable, .eq, .ne, .lt, .le, .gt, .ge:
             true

@@ -15,6 +15,8 @@ struct Relation {
         var isJSON = false
         /// Whether the field is the result of arithmetic.
         var isComputed = false
+        /// See ``Value/sources``.
+        var sources: Sources?
     }
 
     var fields: [Field] = []

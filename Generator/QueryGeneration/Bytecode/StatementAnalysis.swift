@@ -165,6 +165,11 @@ struct StatementAnalysis {
         self.program.map { self.interpreter($0, parameters) }.flatMap { $0.run() ? $0 : nil }
     }
 
+    /// Returns where the statement's values come from, or `nil` if the bytecode cannot be analyzed.
+    func flow(parameters: [Relation.Field]) -> DataFlow? {
+        self.program.flatMap { self.interpreter($0, parameters).trace() }
+    }
+
     /// Returns the first call of a declared function with an argument of a wrong type, or `nil` if none is known.
     func wrongCall(parameters: [Relation.Field], includingSchema: Bool = false) -> (name: String, message: String)? {
         guard !self.schema.functions.isEmpty, let program = self.program else { return nil }

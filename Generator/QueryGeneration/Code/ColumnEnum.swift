@@ -3,6 +3,8 @@ struct ColumnEnum {
     let name: String
     /// Whether the CHECK continues with an alternative other than NULL.
     let allowsOtherValues: Bool
+    /// The values as a list in SQL.
+    let list: String
     private let rawType: String
     /// The cases, with their values as Swift literals.
     private let cases: [(name: String, value: String)]
@@ -43,6 +45,7 @@ struct ColumnEnum {
             throw Mistake(
                 setting.offset, "the column has \(values.count) values, but this line has \(setting.cases.count) names")
         }
+        self.list = (isText ? values.map(Schema.quoted) : values).joined(separator: ", ")
         self.name = setting.type.name
         self.rawType = isText ? "String" : "Int"
         var cases: [(name: String, value: String)] = []

@@ -11,6 +11,9 @@ struct ValueType: Hashable {
         self.form = type.form == .standard ? nil : type.form
     }
 
+    /// Whether the stored value is a number of cents.
+    var isCents: Bool { self.form == .cents || self.form == nil && self.name == SwiftType.money.name }
+
     var spelled: String { self.name + self.suffix }
     private var suffix: String { self.isOptional ? "?" : "" }
 

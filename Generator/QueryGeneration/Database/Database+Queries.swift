@@ -9,6 +9,13 @@ extension Database {
         return definitions
     }
 
+    /// Returns the value of an expression as SQL, or `nil` if it is NULL or fails.
+    func literal(of expression: String) -> String? {
+        var literal: String?
+        try? self.rows("SELECT quote(\(expression))") { literal = $0.text(0) }
+        return literal == "NULL" ? nil : literal
+    }
+
     /// Returns `true` if a virtual table keeps its content in a table with this name.
     func hasShadowTable(_ name: String) -> Bool {
         var exists = false

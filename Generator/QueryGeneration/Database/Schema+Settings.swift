@@ -13,10 +13,20 @@ extension Schema {
             let hint = Suggestion.hint(for: type.text, in: declared.sorted())
             diagnostics.warning(file, type.offset, "no column is declared as \(type.text)\(hint)")
         }
+        for type in settings.declaredTypes where settings.types[type.text]?.isOptional == false {
+            diagnostics.warning(file, type.offset, "the ! has no effect here; write it in a \"column:\" line")
+        }
         var enums: [ColumnEnum] = []
         for setting in settings.columns {
             do throws(Mistake) {
-                try self.setType(setting)
+                let index: Int = try self.setType(setting)
+                if setting.type.isOptional == false, settings.defaults ?? .first >= .fourth {
+                    self.columns[index].isNotNull = true
+                } else if setting.type.isOptional == false, !self.columns[index].isNotNull {
+                    diagnostics.warning(
+                        file, setting.offset,
+                        "the ! has no effect without \"defaults: 4\"; raise the number, or remove the !")
+                }
                 if self.table(setting.table)?.isView == true {
                     diagnostics.warning(
                         file, setting.offset,
@@ -24,6 +34,7 @@ extension Schema {
                 }
                 guard setting.kind == .enum else { continue }
                 let new = try ColumnEnum(setting, database)
+                if !new.allowsOtherValues { self.columns[index].enumValues = new.list }
                 if new.allowsOtherValues {
                     diagnostics.warning(
                         file, setting.offset,
@@ -43,16 +54,21 @@ extension Schema {
             }
         }
         try self.passOnTypes(database)
+        self.hasCents = self.columns.contains(where: \.type.isCents)
         // A stored form changes the storage classes of a column.
         try self.addContents(database)
         return enums
     }
 
-    private mutating func setType(_ setting: Configuration.ColumnType) throws(Mistake) {
-        guard let table = self.table(setting.table) else {
-            let hint = Suggestion.hint(for: setting.table, in: self.tables.map(\.name))
-            throw Mistake(setting.offset, "no such table: \(setting.table)\(hint)")
-        }
+    /// Returns the table that a setting names.
+    func table(_ name: String, at offset: Int) throws(Mistake) -> Table {
+        if let table = self.table(name) { return table }
+        throw Mistake(offset, "no such table: \(name)" + Suggestion.hint(for: name, in: self.tables.map(\.name)))
+    }
+
+    /// - Returns: The index of the column.
+    private mutating func setType(_ setting: Configuration.ColumnType) throws(Mistake) -> Int {
+        let table: Table = try self.table(setting.table, at: setting.offset)
         guard let index = self.index(of: setting.column, in: table) else {
             let hint = Suggestion.hint(for: setting.column, in: self.columns[table.columns].map(\.name))
             throw Mistake(setting.offset, "no such column: \(setting.table).\(setting.column)\(hint)")
@@ -60,6 +76,7 @@ extension Schema {
         self.columns[index].type = setting.type.applied(to: self.columns[index].type)
         self.columns[index].isConfigured = true
         self.columns[index].isID = setting.kind == .id
+        return index
     }
 
     /// Gives the type of each ID, and of each column with a stored form, to the columns that refer to it, directly or

@@ -1,6 +1,6 @@
 /// The content of b-trees and virtual tables, which bytecode reads by position.
 extension Schema {
-    private func field(_ column: Int) -> Relation.Field {
+    func field(_ column: Int) -> Relation.Field {
         let definition = self.columns[column]
         return Relation.Field(
             classes: definition.isNotNull ? definition.type.classes : definition.type.classes | .null,

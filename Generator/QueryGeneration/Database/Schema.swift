@@ -21,6 +21,8 @@ struct Schema {
         var isConfigured = false
         /// Whether the type comes from an `id:` setting.
         var isID = false
+        /// The values of the column's enum as a list in SQL, or `nil` if it can have any value.
+        var enumValues: String?
     }
 
     struct Index {
@@ -57,6 +59,8 @@ struct Schema {
     var sequenceRoot: Int?
     /// The functions that the settings declare.
     var functions: [DeclaredFunction] = []
+    /// Whether a setting gives some column cents.
+    var hasCents: Bool = false
     let types: TypeMap
 
     /// Reads the schema of a database.

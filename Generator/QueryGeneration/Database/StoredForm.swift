@@ -41,6 +41,21 @@ enum StoredForm: String, CaseIterable, Sendable {
         return self == other || self == .json || other == .json || groups.contains { $0.isSuperset(of: [self, other]) }
     }
 
+    /// Returns the form of a stored date, or `nil` if it has none of them.
+    static func ofDate(_ classes: StorageClasses, _ text: String) -> StoredForm? {
+        if classes.isSubset(of: .number), let number = Double(text) {
+            if (2_000_000..<3_000_000).contains(number) { return .julianDay }
+            return number > 1e11 ? .unixMilliseconds : classes == .integer ? .unixSeconds : .unixReal
+        }
+        let shape = String(text.map { $0.isNumber ? "0" : $0 })
+        if shape == "0000-00-00" { return .day }
+        if shape == "0000-00-00 00:00:00.000" { return .milliseconds }
+        if shape == "0000-00-00T00:00:00Z" { return .iso8601 }
+        if shape == "0000-00-00T00:00:00.000Z" { return .iso8601Milliseconds }
+        guard shape.hasPrefix("0000-00-00 00:00:00") else { return nil }
+        return shape.hasSuffix("+00:00") ? .offset : shape.dropFirst(20).allSatisfy { $0 == "0" } ? .standard : nil
+    }
+
     /// Returns the type in `DqliteClient` that stores a Swift type in this form, or `nil` if the Swift type
     /// does this itself.
     func wrapper(of type: String) -> String? {

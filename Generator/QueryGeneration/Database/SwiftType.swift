@@ -11,6 +11,9 @@ struct SwiftType: Hashable, Sendable {
     static let value = SwiftType(name: "DqliteValue", classes: .any.notNull)
     static let bool = SwiftType(name: "Bool", classes: .integer)
     static let string = SwiftType(name: "String", classes: .text)
+    static let money: SwiftType = SwiftType(name: "DqliteMoney", classes: .integer)
+
+    var isCents: Bool { ValueType(self, isOptional: false).isCents }
 
     /// Whether the type can represent NULL, and therefore needs no optional.
     var includesNull: Bool { self == .value }
@@ -21,6 +24,7 @@ struct SwiftType: Hashable, Sendable {
         case _ where self.form != nil: self.classes
         case "String": .text
         case "Bool", "Int", "Int8", "Int16", "Int32", "Int64", "UInt", "UInt8", "UInt16", "UInt32", "UInt64": .integer
+        case Self.money.name: .integer
         case "Double", "Float": .real
         case "[UInt8]", "Data", "ByteBuffer": .blob
         default: self.classes
@@ -35,7 +39,10 @@ struct TypeMap {
     /// Types from the configuration, by ``key(_:)``.
     private let configured: [String: TypeSpelling]
 
-    init(_ configured: [String: TypeSpelling] = [:]) { self.configured = configured }
+    init(_ configured: [String: TypeSpelling] = [:], _ defaults: Defaults = .first) {
+        let day: [String: TypeSpelling] = defaults >= .fourth ? ["DATE": TypeSpelling(name: "DqliteDay")] : [:]
+        self.configured = configured.merging(day) { own, _ in own }
+    }
 
     /// Returns a declared type in uppercase, with single spaces between its words and none in its size.
     static func key(_ declared: String) -> String {

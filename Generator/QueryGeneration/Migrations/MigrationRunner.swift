@@ -7,6 +7,7 @@ struct MigrationRunner {
     private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
     private var defaults = ColumnDefaults()
     var limits = MigrationLimits()
+    var losses: RebuildLosses = RebuildLosses()
 
     /// A migration, as the generated program contains it.
     struct Migration {
@@ -41,6 +42,7 @@ struct MigrationRunner {
             }
             if diagnostics.hasErrors { return false }
         }
+        self.losses.report(&diagnostics)
         // SQLite accepts these mistakes, so applied migrations can have them. Statements fail if they depend on one.
         for (key, problem) in self.unresolved.sorted(by: { $0.key < $1.key }) {
             diagnostics.warning(problem.file, problem.mistake.offset, problem.mistake.message)
@@ -54,7 +56,10 @@ struct MigrationRunner {
         var script = try MigrationScript(file, &diagnostics)
         guard !diagnostics.hasErrors else { return }
         let sql = script.sql
-        try self.located(sql, at: 0) { () throws(SQLError) in try self.database.run("BEGIN") }
+        try self.located(sql, at: 0) { () throws(SQLError) in
+            try self.losses.begin(sql, self.database)
+            try self.database.run("BEGIN")
+        }
         for part in script.parts {
             // With a zero at the end, SQLite does not copy the rest of the text for each statement.
             let start = sql.offset(part.lowerBound)
@@ -77,6 +82,7 @@ struct MigrationRunner {
             try self.endSession()
             try self.findUnresolved(sql, mismatches: mismatches)
         }
+        self.losses.end(sql, parts: script.parts, self.database)
         let text = script.text
         self.migrations.append(
             Migration(

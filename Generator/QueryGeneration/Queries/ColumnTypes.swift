@@ -43,7 +43,10 @@ struct ColumnTypes {
                     "SQLite computes \(name) with about 15 digits, so the Decimal is not exact; compute it in Swift")
             }
             self.list.append(
-                QueryFunction.Column(name: name, type: ValueType(type, isOptional: canBeNull), group: group))
+                QueryFunction.Column(
+                    name: name, type: ValueType(type, isOptional: canBeNull), group: group,
+                    key: SwiftName.variable(sqlNames[index]) ?? "", isAnnotated: annotation != nil,
+                    choosesNull: canBeNull != column.canBeNull, hasDeclaredType: statement.declaredType(index) != nil))
         }
         if let annotation = unused.first {
             let hint = Suggestion.hint(for: annotation.name, in: self.list.map(\.name))

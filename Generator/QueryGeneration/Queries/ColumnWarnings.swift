@@ -13,8 +13,8 @@ final class ColumnWarnings {
 
     private let schema: Schema
     private let database: Database
-    /// A database for evaluating defaults. In the other one, the date functions are only declared.
-    private let scratch = Database()
+    /// A database for evaluating expressions. In the other one, the date functions are only declared.
+    let scratch = Database()
     private var checked: [Int: Set<SwiftType>] = [:]
     private var reportedKeys: Set<Int> = []
 
@@ -63,6 +63,10 @@ final class ColumnWarnings {
             return "has the type \(column.declaredType), so SQLite rounds a Decimal to about 15 digits; declare it as "
                 + "TEXT, or with a type that contains TEXT, such as DECIMAL_TEXT"
         }
+        if type.name == SwiftType.money.name, self.stored("1", in: column)?.classes != .integer {
+            return
+                "has the type \(column.declaredType), so SQLite does not store cents as an INTEGER; declare it as INTEGER"
+        }
         guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
         else { return nil }
         return "has the type \(column.declaredType), so SQLite stores the form \(form.rawValue) as text; declare it as "
@@ -76,7 +80,7 @@ final class ColumnWarnings {
         else { return nil }
         let start = "has the default \(expression), which stores "
         if type.form != .json, type.name == "Date" || type.name == "UUID" {
-            let form = type.name == "Date" ? Self.dateForm(classes, text) : Self.uuidForm(classes, text)
+            let form = type.name == "Date" ? StoredForm.ofDate(classes, text) : Self.uuidForm(classes, text)
             let expected = type.form ?? .standard
             // Numeric affinity stores a REAL without a fraction as an INTEGER.
             if form == expected || (form == .unixSeconds && expected == .unixReal) { return nil }
@@ -86,10 +90,10 @@ final class ColumnWarnings {
         }
         let expected: [String: StorageClasses] = [
             "Bool": .integer, "Int": .integer, "Double": .number, "String": .text, "[UInt8]": .blob, "Data": .blob,
-            "DqliteDay": .text,
+            "DqliteDay": .text, "DqliteMoney": .integer,
         ]
         guard type.form == nil, let expected = expected[type.name],
-            !classes.isSubset(of: expected) || (type.name == "DqliteDay" && Self.dateForm(classes, text) != .day)
+            !classes.isSubset(of: expected) || (type.name == "DqliteDay" && StoredForm.ofDate(classes, text) != .day)
         else { return nil }
         return start + "a value that is not a valid \(type.name); change the default, or "
             + self.setting(column, "TYPE")
@@ -111,20 +115,6 @@ final class ColumnWarnings {
         }
         try? self.scratch.run("DROP TABLE probe")
         return result
-    }
-
-    private static func dateForm(_ classes: StorageClasses, _ text: String) -> StoredForm? {
-        if classes.isSubset(of: .number), let number = Double(text) {
-            if (2_000_000..<3_000_000).contains(number) { return .julianDay }
-            return number > 1e11 ? .unixMilliseconds : classes == .integer ? .unixSeconds : .unixReal
-        }
-        let shape = String(text.map { $0.isNumber ? "0" : $0 })
-        if shape == "0000-00-00" { return .day }
-        if shape == "0000-00-00 00:00:00.000" { return .milliseconds }
-        if shape == "0000-00-00T00:00:00Z" { return .iso8601 }
-        if shape == "0000-00-00T00:00:00.000Z" { return .iso8601Milliseconds }
-        guard shape.hasPrefix("0000-00-00 00:00:00") else { return nil }
-        return shape.hasSuffix("+00:00") ? .offset : shape.dropFirst(20).allSatisfy { $0 == "0" } ? .standard : nil
     }
 
     private static func uuidForm(_ classes: StorageClasses, _ text: String) -> StoredForm? {

@@ -15,7 +15,7 @@ struct ConstantComparisons {
     static let classes: [String: StorageClasses] = {
         var classes: [String: StorageClasses] = ["Data": .blob, "[UInt8]": .blob]
         for name in ["Date", "Decimal", "DqliteDay", "String", "URL", "UUID"] { classes[name] = .text }
-        for name in ["Bool", "Double", "Float"] { classes[name] = .number }
+        for name in ["Bool", "Double", "DqliteMoney", "Float"] { classes[name] = .number }
         for size in ["", "8", "16", "32", "64"] { (classes["Int" + size], classes["UInt" + size]) = (.number, .number) }
         return classes
     }()
@@ -111,7 +111,7 @@ struct ConstantComparisons {
                 self.isOrdered(column.name)
             else { continue }
             return "SQLite compares a Decimal\(names[side]) with another value\(names[other]) as text, so 10 is less "
-                + "than 9; pass a parameter, write CAST(\(column.name) AS NUMERIC), or use the stored form cents"
+                + "than 9; pass a parameter, write CAST(\(column.name) AS NUMERIC), or use DqliteMoney"
         }
         return nil
     }
@@ -151,10 +151,14 @@ struct ConstantComparisons {
 }
 
 extension Database {
-    /// Analyzes a statement without the comparisons in CHECK constraints, which are not its own.
     func comparisons(in sql: String, _ parameters: [Relation.Field], _ schema: Schema) -> Interpreter? {
+        self.analysisWithoutChecks(of: sql, schema)?.run(parameters: parameters)
+    }
+
+    /// Analyzes a statement without the comparisons in CHECK constraints, which are not its own.
+    func analysisWithoutChecks(of sql: String, _ schema: Schema) -> StatementAnalysis? {
         try? self.run("PRAGMA ignore_check_constraints = ON")
         defer { try? self.run("PRAGMA ignore_check_constraints = OFF") }
-        return (try? StatementAnalysis(sql, in: self, schema, .second))?.run(parameters: parameters)
+        return try? StatementAnalysis(sql, in: self, schema, .second)
     }
 }

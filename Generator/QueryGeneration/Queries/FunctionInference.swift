@@ -3,7 +3,7 @@ struct FunctionInference {
     let database: Database
     let schema: Schema
     let defaults: Defaults
-    let warnings: ColumnWarnings
+    var warnings: ColumnWarnings
 
     /// Analyzes a statement.
     ///
@@ -82,7 +82,8 @@ struct FunctionInference {
         let analysis = unsorted?.analysis ?? sorted
         var uses = sorted.parameters(count: numbers.tokens.count)
         uses = unsorted?.parameters(sorted: uses) ?? uses
-        if self.defaults == .third { ViewParameters(expanded, self.database, self.schema).complete(&uses) }
+        if self.defaults >= .third { ViewParameters(expanded, self.database, self.schema).complete(&uses) }
+        for index in query.amounts { (uses[index].type, uses[index].conflict) = (.money, []) }
         let released = sorted.released?.parameters(count: uses.count)
         func parameters(allowsNewOptionals: Bool) throws(Mistake) -> ParameterTypes {
             try ParameterTypes(
@@ -118,11 +119,12 @@ struct FunctionInference {
     /// amount or a factor, and a wrong guess would be off by a factor of 100.
     private func checkUnits(of decimals: [Query.TypeAnnotation], in text: String) throws(Mistake) {
         guard let annotation = decimals.first, case let sql = SQLText(text),
-            let column = self.schema.columns.first(where: { $0.type.form == .cents && sql.firstName($0.name) != nil })
+            let column = self.schema.columns.first(where: { $0.type.isCents && sql.firstName($0.name) != nil })
         else { return }
+        let amount: String = column.type.form == nil ? column.type.name : "Decimal cents"
         throw Mistake(
             annotation.offset,
-            "\(column.table).\(column.name) contains cents; write \"Decimal cents\" if \(annotation.name) is such an "
+            "\(column.table).\(column.name) contains cents; write \"\(amount)\" if \(annotation.name) is such an "
                 + "amount, or \"Decimal standard\" if it is not")
     }
 

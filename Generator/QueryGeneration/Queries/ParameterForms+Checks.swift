@@ -26,8 +26,8 @@ extension ParameterForms {
             let (filtered, sorted) = filtersText ? ("text", "a number") : ("a number", "text")
             return Mistake(
                 self.offset(of: index),
-                "\(name) is compared as \(filtered), but sorted as \(sorted), so pages would miss rows; use the stored "
-                    + "form cents or a collation for decimals, or page with "
+                "\(name) is compared as \(filtered), but sorted as \(sorted), so pages would miss rows; use "
+                    + "DqliteMoney or a collation for decimals, or page with "
                     + "(price, id) > (:price, :id) ORDER BY price, id"
             )
         }
@@ -47,7 +47,7 @@ extension ParameterForms {
                 self.query.sql.offset(self.query.sql.firstName(column.name) ?? 0),
                 "SQLite compares a Decimal (\(column.table).\(column.name)) with \(writer.resultName) as text, "
                     + "so 10 is less than 9; pass the value as a parameter, write CAST(\(column.name) AS NUMERIC), or "
-                    + "use the stored form cents")
+                    + "use DqliteMoney")
         }
         return nil
     }
@@ -78,7 +78,7 @@ extension ParameterForms {
                 Mistake(
                     self.query.sql.offset(self.query.sql.firstName(column.name) ?? 0),
                     "SQLite computes \(column.table).\(column.name) with about 15 digits, and stores text such as 0.0, "
-                        + "which equals no Decimal; compute it in Swift, or use the stored form cents"))
+                        + "which equals no Decimal; compute it in Swift, or use DqliteMoney"))
         }
     }
 

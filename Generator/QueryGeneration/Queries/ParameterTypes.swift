@@ -59,6 +59,8 @@ struct ParameterTypes {
             // A tuple converts to one with other labels, so the values of a row must keep their released order.
             let position = kind == .row ? index : positions[index]
             self.list.append(.init(name: name, type, isOptional: isOptional, kind: kind, position: position))
+            self.list[index].isAnnotated = annotation != nil
+            self.list[index].hasColumn = use.column != nil
             self.fields.append(
                 Relation.Field(
                     classes: isOptional || type.includesNull ? type.classes | .null : type.classes,

@@ -42,6 +42,10 @@ struct Query {
     var allowsScan = false
     /// Whether all parameters are compared in their stored forms.
     var keepsComparisons = false
+    /// The findings that `-- accept:` turns off.
+    var accepted: Set<ValueChecks.Kind> = []
+    /// The indexes of the parameters that ``Amounts`` has found to be a `DqliteMoney`.
+    var amounts: Set<Int> = []
     /// The offset of `-- values: many`, with which an INSERT accepts many rows, or `nil` if it is missing.
     var manyValuesOffset: Int?
     var sql: SQLText

@@ -27,10 +27,18 @@ struct QueryAnalyzer {
     ///
     /// - Throws: The first mistake.
     func function(for query: Query, _ diagnostics: inout Diagnostics) throws(Mistake) -> QueryFunction {
+        try self.analyze(query, &diagnostics).function
+    }
+
+    /// Does the same, and also returns where the statement's values come from.
+    func analyze(_ query: Query, _ diagnostics: inout Diagnostics) throws(Mistake) -> (
+        function: QueryFunction, flow: DataFlow
+    ) {
         let (inference, plain) = self.inference(for: query)
+        let query: Query = self.findingAmounts(in: query, inference, plain)
         var function = try inference.function(for: query, &diagnostics)
         let released = function
-        if self.defaults != .third { self.addTypes(to: &function, of: query, in: plain) }
+        if self.defaults < .third { self.addTypes(to: &function, of: query, in: plain) }
 
         let forms = ParameterForms(function, of: query, in: plain)
         let constant = try ConstantComparisons(function, of: query, adapted: forms.adapted, plain.schema).first(
@@ -41,24 +49,64 @@ struct QueryAnalyzer {
             diagnostics.warning(query.sql.file, mistake.offset, mistake.message)
         }
         for warning in forms.warnings { diagnostics.warning(query.sql.file, warning.offset, warning.message) }
+        let traced: TracedStatement = try TracedStatement(function, of: query, in: plain)
+        try self.checkValues(of: traced, &function, checksForms: constant == nil, &diagnostics)
         // Only the client can keep the results of such a function, because it sees how the program's types are stored.
         func decide(_ function: inout QueryFunction, _ forms: ParameterForms) {
             function.isFinal =
-                self.defaults == .third || query.keepsComparisons || constant == nil && !forms.isUndecided
+                self.defaults >= .third || query.keepsComparisons || constant == nil && !forms.isUndecided
             if function.isFinal { forms.apply(to: &function) }
         }
         decide(&function, forms)
         for (index, overload) in function.overloads.enumerated() {
             decide(&function.overloads[index], ParameterForms(overload, of: query, in: plain))
         }
-        guard !query.allowsScan else { return function }
+        guard !query.allowsScan else { return (function, traced.flow) }
         let plan = try inference.located(query) { () throws(SQLError) in
             try QueryPlan(forms.sentText, sql: query.sql, in: self.indexed.database, self.schema)
         }
         if let (offset, message) = plan.warning {
             diagnostics.warning(query.sql.file, offset, message + forms.adviceForPlan)
         }
-        return function
+        return (function, traced.flow)
+    }
+
+    /// Marks the parameters that are a `DqliteMoney`. Each can show that another one is too.
+    private func findingAmounts(in query: Query, _ inference: FunctionInference, _ plain: Catalog) -> Query {
+        guard self.schema.hasCents || query.parameterTypes.contains(where: { $0.type.name == SwiftType.money.name }),
+            !query.sql.parameters.isEmpty
+        else { return query }
+        var (query, trial, ignored): (Query, FunctionInference, Diagnostics) = (query, inference, Diagnostics())
+        trial.warnings = ColumnWarnings(plain.schema, plain.database)
+        // The caller reports a mistake, when it infers the function again.
+        while let function = try? trial.function(for: query, &ignored),
+            let found = try? Amounts(TracedStatement(function, of: query, in: plain))?.moneyParameters,
+            !found.isSubset(of: query.amounts)
+        {
+            query.amounts.formUnion(found)
+        }
+        return query
+    }
+
+    /// Completes the types of amounts, and reports values that do not fit. A program that has built before still does.
+    private func checkValues(
+        of statement: TracedStatement, _ function: inout QueryFunction, checksForms: Bool,
+        _ diagnostics: inout Diagnostics
+    ) throws(Mistake) {
+        let checks: ValueChecks = ValueChecks(statement: statement, scratch: self.warnings.scratch)
+        var findings: [(mistake: Mistake, isError: Bool)] = []
+        for kind in ValueChecks.Kind.allCases
+        where !statement.query.accepted.contains(kind) && (checksForms || kind != .form) {
+            findings += checks.findings(of: kind).map { ($0, kind == .null && self.defaults >= .fourth) }
+        }
+        for (mistake, isMoney) in Amounts(statement)?.complete(&function) ?? [] {
+            findings.append((mistake, isMoney || self.defaults >= .fourth))
+        }
+        for index in function.overloads.indices { function.overloads[index].columns = function.columns }
+        for (mistake, isError) in findings {
+            if isError { throw mistake }
+            diagnostics.warning(statement.query.sql.file, mistake.offset, mistake.message)
+        }
     }
 
     /// Returns what infers the types of a statement, and the catalog in which its comparisons are checked.
@@ -66,7 +114,7 @@ struct QueryAnalyzer {
         let text = query.sql.file.text(query.sql.range)
         // Only a statement with INDEXED BY needs all indexes.
         let plain = self.plain.first { (try? $0.database.prepare(text)) != nil } ?? self.indexed
-        return (self.inference(in: self.defaults == .third ? plain : self.indexed, self.defaults, self.warnings), plain)
+        return (self.inference(in: self.defaults >= .third ? plain : self.indexed, self.defaults, self.warnings), plain)
     }
 
     private func inference(in catalog: Catalog, _ defaults: Defaults, _ warnings: ColumnWarnings) -> FunctionInference {
@@ -94,7 +142,7 @@ struct QueryAnalyzer {
         case .second:
             try ConstantComparisons(function, of: query, adapted: adapted, self.schema).first(in: self.indexed.database)
                 == nil
-        case .third: false
+        case .third, .fourth: false
         }
     }
 }

@@ -78,7 +78,9 @@ struct QueryFileParser {
         var followsName = false
         for token in self.tokens {
             if token.kind != .comment { followsName = false }
-            guard let annotation = self.annotation(token), Self.annotations.contains(annotation.key) else { continue }
+            guard let annotation = self.annotation(token),
+                Self.annotations.contains(annotation.key) || annotation.acceptedKinds != nil
+            else { continue }
             if annotation.key == "name" { followsName = true }
             guard !followsName else { continue }
             diagnostics.warning(
@@ -99,6 +101,13 @@ struct QueryFileParser {
         var offset: Int
         /// Whether the first release recognized this spelling.
         var isReleased = true
+
+        /// The findings in `-- accept:`. With other words, such a comment is documentation.
+        var acceptedKinds: [ValueChecks.Kind]? {
+            let names: [Substring] = self.words.flatMap { $0.text.split(separator: ",") }
+            let kinds: [ValueChecks.Kind] = names.compactMap { ValueChecks.Kind(rawValue: String($0)) }
+            return self.key == "accept" && !kinds.isEmpty && kinds.count == names.count ? kinds : nil
+        }
     }
 
     /// Returns the annotation in a comment, or `nil` if the token is not an annotation.
@@ -178,6 +187,8 @@ struct QueryFileParser {
             if annotation?.key == "name" { return }
             if let annotation, Self.annotations.contains(annotation.key) {
                 try Self.apply(annotation, to: &query)
+            } else if let kinds = annotation?.acceptedKinds {
+                query.accepted.formUnion(kinds)
             } else {
                 if let annotation, annotation.key.utf8.count > 3,
                     let key = Suggestion.closest(to: annotation.key, in: Self.annotations),

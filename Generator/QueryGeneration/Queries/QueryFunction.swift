@@ -18,6 +18,9 @@ struct QueryFunction {
         var kind: Kind
         /// The place among the parameters of the function.
         var position: Int
+        var isAnnotated: Bool = false
+        /// Whether the type is that of a column which the parameter is compared with or stored in.
+        var hasColumn: Bool = false
 
         init(name: String, _ type: SwiftType, isOptional: Bool, kind: Kind, position: Int) {
             self.name = name
@@ -32,6 +35,15 @@ struct QueryFunction {
         var type: ValueType
         /// The property of the row that contains the column, or `nil` if the column is a property of the row itself.
         var group: String?
+        /// The type of that property if it is the struct of a table, or `nil` if it needs a struct of its own.
+        var table: ValueType?
+        /// The name without the number of a duplicate, or an empty string if the SQL gives the column no name.
+        var key: String = ""
+        var isAnnotated: Bool = false
+        /// Whether a `!` or a `?` overrides the analysis.
+        var choosesNull: Bool = false
+        /// Whether SQLite reports a declared type, which an expression does not have.
+        var hasDeclaredType: Bool = false
     }
 
     /// A part of the statement's text, with the indexes of the parameters to bind for it.
@@ -56,7 +68,7 @@ struct QueryFunction {
     var columns: [Column]
     /// The type of the rows, or `nil` if the result is a single value for each row.
     var rowType: String?
-    /// Whether another statement has defined the type of the rows.
+    /// Whether a table or another statement has defined the type of the rows.
     var sharesRowType = false
     var pieces: [Piece]
     var isReadOnly: Bool
@@ -67,9 +79,10 @@ struct QueryFunction {
     /// Whether the statement changes a view, for which SQLite counts no rows.
     var changesView = false
 
-    /// The names in the types of all parameters and columns.
+    /// The names in the types of the parameters, and of the columns whose struct is not written elsewhere.
     var typeNames: [String] {
-        ((self.parameters + self.overloads.flatMap(\.parameters)).map(\.type) + self.columns.map(\.type)).flatMap(
-            \.identifiers)
+        let columns: [Column] = self.sharesRowType ? [] : self.columns.filter { $0.table == nil }
+        let parameters: [Parameter] = self.parameters + self.overloads.flatMap(\.parameters)
+        return (parameters.map(\.type) + columns.map(\.type)).flatMap(\.identifiers)
     }
 }

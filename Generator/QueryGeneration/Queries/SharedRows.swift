@@ -3,7 +3,7 @@ struct SharedRows {
     private var types: [String: (owner: String, columns: [QueryFunction.Column])] = [:]
 
     mutating func add(_ function: inout QueryFunction, at offset: Int) throws(Mistake) {
-        guard let type = function.rowType else { return }
+        guard let type = function.rowType, !function.sharesRowType else { return }
         guard let (owner, known) = self.types[type] else {
             self.types[type] = (function.name, function.columns)
             return
@@ -24,6 +24,8 @@ struct SharedRows {
                         + "rename one of the types"
                 )
             }
+            if known[index].table?.isOptional == true { columns[index].table?.isOptional = true }
+            if known[index].table?.name != columns[index].table?.name { columns[index].table = nil }
             if known[index].type.isOptional { columns[index].type.isOptional = true }
         }
         (self.types[type], function.sharesRowType) = ((owner, columns), true)

@@ -61,6 +61,7 @@ struct TypeSpelling {
     /// Returns the type of a value that would otherwise have another type. If the names are equal, the form stays.
     func applied(to type: SwiftType) -> SwiftType {
         if let form = self.form { return SwiftType(name: self.name, classes: form.classes, form: form) }
+        if self.name == SwiftType.money.name { return .money }
         return SwiftType(name: self.name, classes: type.classes, form: self.name == type.name ? type.form : nil)
     }
 }

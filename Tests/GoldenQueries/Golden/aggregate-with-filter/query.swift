@@ -19,6 +19,8 @@ struct AggregateWithFilterRow: DqliteRecord, Codable, Hashable {
         self.sum = try row.decode()
         self.count = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["author", "sum", "count"] }
 }
 
 extension DqliteQueryable {

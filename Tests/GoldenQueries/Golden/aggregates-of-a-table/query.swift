@@ -42,6 +42,8 @@ struct AggregatesOfATableRow: DqliteRecord, Codable, Hashable {
         self.newest = try row.decode()
         self.titles = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["books", "counted", "sum", "total", "average", "first", "newest", "titles"] }
 }
 
 extension DqliteQueryable {

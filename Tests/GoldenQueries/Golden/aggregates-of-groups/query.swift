@@ -27,6 +27,8 @@ struct AggregatesOfGroupsRow: DqliteRecord, Codable, Hashable {
         self.pages = try row.decode()
         self.newest = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["author", "sum", "pages", "newest"] }
 }
 
 extension DqliteQueryable {

@@ -48,6 +48,10 @@ struct AllColumnsOfAJoinRow: DqliteRecord, Codable, Hashable {
         self.added = try row.decode()
         self.authorName = try row.decode()
     }
+
+    static var dqliteColumns: [String] { [
+        "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added", "authorName"
+    ] }
 }
 
 extension DqliteQueryable {

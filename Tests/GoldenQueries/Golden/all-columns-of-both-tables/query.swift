@@ -22,6 +22,8 @@ struct AllColumnsOfBothTablesRow: DqliteRecord, Codable, Hashable {
         self.id = try row.decode()
         self.title = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["book", "name", "id", "title"] }
 }
 
 extension DqliteQueryable {

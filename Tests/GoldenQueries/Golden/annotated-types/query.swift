@@ -16,6 +16,8 @@ struct AnnotatedTypesRow: DqliteCodableRecord {
         self.price = try row.decode()
         self.pages = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["price", "pages"] }
 }
 
 extension DqliteQueryable {

@@ -24,6 +24,8 @@ struct AddNoteRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.due = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "title", "due"] }
 }
 
 /// A row of `postponeNote`.
@@ -40,6 +42,8 @@ struct PostponeNoteRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.due = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["title", "due"] }
 }
 
 extension DqliteQueryable {

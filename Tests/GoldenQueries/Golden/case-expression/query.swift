@@ -16,6 +16,8 @@ struct CaseExpressionRow: DqliteRecord, Codable, Hashable {
         self.`class` = try row.decode()
         self.long = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["class", "long"] }
 }
 
 extension DqliteQueryable {

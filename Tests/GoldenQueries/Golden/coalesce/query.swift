@@ -19,6 +19,8 @@ struct CoalescedColumnsRow: DqliteRecord, Codable, Hashable {
         self.person = try row.decode()
         self.either = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["pages", "person", "either"] }
 }
 
 extension DqliteQueryable {

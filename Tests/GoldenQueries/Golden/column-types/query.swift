@@ -36,6 +36,8 @@ struct ColumnTypesRow: DqliteRecord, Codable, Hashable {
         self.inPrint = try row.decode()
         self.added = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "title", "price", "pages", "cover", "inPrint", "added"] }
 }
 
 extension DqliteQueryable {

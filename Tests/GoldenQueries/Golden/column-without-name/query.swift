@@ -19,6 +19,8 @@ struct ColumnWithoutNameRow: DqliteRecord, Codable, Hashable {
         self.column2 = try row.decode()
         self.x = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["", "", "x"] }
 }
 
 extension DqliteQueryable {

@@ -31,6 +31,8 @@ struct ReservedColumnsRow: DqliteRecord, Codable, Hashable {
         self.userID = try row.decode()
         self.url = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["in", "class", "init", "self_", "twoWords", "userID", "url"] }
 }
 
 extension DqliteQueryable {

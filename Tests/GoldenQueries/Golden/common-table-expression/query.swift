@@ -30,6 +30,8 @@ struct CommonTableExpressionRow: DqliteRecord, Codable, Hashable {
         self.country = try row.decode()
         self.sum = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "name", "born", "country", "sum"] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct ConditionExcludesNullRow: DqliteRecord, Codable, Hashable {
         self.pages = try row.decode()
         self.translator = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["pages", "translator"] }
 }
 
 extension DqliteQueryable {

@@ -22,6 +22,8 @@ struct DateFunctionsRow: DqliteRecord, Codable, Hashable {
         self.year = try row.decode()
         self.today = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["tomorrow", "day", "year", "today"] }
 }
 
 extension DqliteQueryable {

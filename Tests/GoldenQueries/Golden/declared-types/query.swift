@@ -22,6 +22,8 @@ struct DeclaredTypesRow: DqliteCodableRecord {
         self.size = try row.decode()
         self.tax = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["price", "sold", "size", "tax"] }
 }
 
 extension DqliteQueryable {

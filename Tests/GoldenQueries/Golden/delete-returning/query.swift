@@ -21,6 +21,8 @@ struct DeleteReturningRow: DqliteRecord, Codable, Hashable {
         self.reader = try row.decode()
         self.due = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["reader", "due"] }
 }
 
 extension DqliteQueryable {

@@ -21,6 +21,8 @@ struct DuplicateColumnsRow: DqliteRecord, Codable, Hashable {
         self.name = try row.decode()
         self.name2 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "name"] }
 }
 
 /// A row of `duplicateColumnsOfStar`.
@@ -52,6 +54,8 @@ struct DuplicateColumnsOfStarRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.price = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "name", "born", "country", "id", "title", "price"] }
 }
 
 /// A row of `starAndAlias`.
@@ -74,6 +78,8 @@ struct StarAndAliasRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
         self.price2 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "title", "price", "price"] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct TeamsOfMatchRow: DqliteRecord, Codable, Hashable {
         self.home = try row.decode()
         self.guest = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["home", "guest"] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct AddTaskRow: DqliteRecord, Codable, Hashable {
         self.priority = try row.decode()
         self.size = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["priority", "size"] }
 }
 
 extension DqliteQueryable {

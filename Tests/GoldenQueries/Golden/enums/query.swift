@@ -19,6 +19,8 @@ public struct TicketsInStateRow: DqliteRecord, Codable, Hashable {
         self.state = try row.decode()
         self.priority = try row.decode()
     }
+
+    public static var dqliteColumns: [String] { ["id", "state", "priority"] }
 }
 
 extension DqliteQueryable {

@@ -52,6 +52,11 @@ struct ExpressionsRow: DqliteRecord, Codable, Hashable {
         self.nonzero = try row.decode()
         self.kind = try row.decode()
     }
+
+    static var dqliteColumns: [String] { [
+        "twice", "more", "half", "part", "loud", "expensive", "gone", "negative", "length", "upper", "rounded",
+        "nonzero", "kind"
+    ] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct ForcedNullabilityRow: DqliteRecord, Codable, Hashable {
         self.pages = try row.decode()
         self.title = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["pages", "title"] }
 }
 
 extension DqliteQueryable {

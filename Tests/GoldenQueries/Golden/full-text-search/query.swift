@@ -19,6 +19,8 @@ struct SearchRow: DqliteRecord, Codable, Hashable {
         self.text = try row.decode()
         self.rank = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["book", "text", "rank"] }
 }
 
 extension DqliteQueryable {

@@ -45,6 +45,10 @@ struct InsertReturningRow: DqliteRecord, Codable, Hashable {
         self.inPrint = try row.decode()
         self.added = try row.decode()
     }
+
+    static var dqliteColumns: [String] { [
+        "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added"
+    ] }
 }
 
 extension DqliteQueryable {

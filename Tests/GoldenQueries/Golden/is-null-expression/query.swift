@@ -22,6 +22,8 @@ struct IsNullExpressionRow: DqliteRecord, Codable, Hashable {
         self.a = try row.decode()
         self.short = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["unknown", "other", "a", "short"] }
 }
 
 extension DqliteQueryable {

@@ -19,6 +19,8 @@ struct JoinUsingRow: DqliteRecord, Codable, Hashable {
         self.name = try row.decode()
         self.reader = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["book", "name", "reader"] }
 }
 
 extension DqliteQueryable {

@@ -19,6 +19,8 @@ struct JsonEachRow: DqliteRecord, Hashable {
         self.value = try row.decode()
         self.type = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["key", "value", "type"] }
 }
 
 extension DqliteQueryable {

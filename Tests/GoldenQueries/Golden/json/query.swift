@@ -25,6 +25,8 @@ struct JsonFunctionsRow: DqliteRecord, Hashable {
         self.object = try row.decode()
         self.length = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["color", "size", "a", "object", "length"] }
 }
 
 extension DqliteQueryable {

@@ -19,6 +19,8 @@ struct LeftJoinRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.price = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "title", "price"] }
 }
 
 extension DqliteQueryable {

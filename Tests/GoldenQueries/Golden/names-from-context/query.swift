@@ -16,6 +16,8 @@ struct ContextOfFunctionsRow: DqliteRecord, Hashable {
         self.rest = try row.decode()
         self.label = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["rest", "label"] }
 }
 
 extension DqliteQueryable {

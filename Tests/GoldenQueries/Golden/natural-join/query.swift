@@ -16,6 +16,8 @@ struct NaturalJoinRow: DqliteRecord, Codable, Hashable {
         self.name = try row.decode()
         self.title = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "title"] }
 }
 
 extension DqliteQueryable {

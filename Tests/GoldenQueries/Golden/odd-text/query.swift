@@ -19,6 +19,8 @@ struct OddTextRow: DqliteRecord, Codable, Hashable {
         self.seven = try row.decode()
         self.other = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["four", "seven", "other"] }
 }
 
 extension DqliteQueryable {

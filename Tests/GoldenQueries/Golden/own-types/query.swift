@@ -23,6 +23,8 @@ struct OwnTypesRow: DqliteRecord {
         self.died = try row.decode()
         self.later = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "born", "died", "later"] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct StyleDollarsWithoutContextRow: DqliteRecord, Hashable {
         self.column1 = try row.decode()
         self.column2 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["", ""] }
 }
 
 extension DqliteQueryable {

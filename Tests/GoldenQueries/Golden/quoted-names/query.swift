@@ -19,6 +19,8 @@ struct QuotedNamesRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
         self.pages = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["title", "price", "pages"] }
 }
 
 extension DqliteQueryable {

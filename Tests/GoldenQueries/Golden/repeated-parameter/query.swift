@@ -16,6 +16,8 @@ struct PeopleOfBookRow: DqliteRecord, Codable, Hashable {
         self.id = try row.decode()
         self.name = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "name"] }
 }
 
 extension DqliteQueryable {

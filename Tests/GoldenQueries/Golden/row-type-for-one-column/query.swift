@@ -13,6 +13,8 @@ struct TitleRow: DqliteRecord, Codable, Hashable {
     init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
         self.title = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["title"] }
 }
 
 extension DqliteQueryable {

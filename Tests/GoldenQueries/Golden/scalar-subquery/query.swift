@@ -19,6 +19,8 @@ struct ScalarSubqueryRow: DqliteRecord, Codable, Hashable {
         self.books = try row.decode()
         self.newest = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "books", "newest"] }
 }
 
 extension DqliteQueryable {

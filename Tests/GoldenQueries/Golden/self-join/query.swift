@@ -19,6 +19,8 @@ struct SelfJoinRow: DqliteRecord, Codable, Hashable {
         self.author = try row.decode()
         self.translator = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["title", "author", "translator"] }
 }
 
 extension DqliteQueryable {

@@ -16,6 +16,8 @@ struct BookSummary: DqliteRecord, Codable, Hashable {
         self.id = try row.decode()
         self.title = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "title"] }
 }
 
 extension DqliteQueryable {

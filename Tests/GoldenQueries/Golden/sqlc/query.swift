@@ -28,6 +28,8 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
             self.born = try row.decode()
             self.country = try row.decode()
         }
+
+        static var dqliteColumns: [String] { ["id", "name", "born", "country"] }
     }
 
     struct TColumns: DqliteRecord, Codable, Hashable {
@@ -49,6 +51,8 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
             self.born = try row.decode()
             self.country = try row.decode()
         }
+
+        static var dqliteColumns: [String] { ["id", "name", "born", "country"] }
     }
 
     var title: String
@@ -69,6 +73,10 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
         self.t = try TColumns(from: &row)
     }
+
+    static var dqliteColumns: [String] { [
+        "title", "id", "name", "born", "country", "price", "id", "name", "born", "country"
+    ] }
 }
 
 extension DqliteQueryable {

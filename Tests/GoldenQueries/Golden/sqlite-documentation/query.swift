@@ -24,6 +24,8 @@ struct Documentation1Row: DqliteRecord, Codable, Hashable {
         self.y = try row.decode()
         self.rowNumber = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["x", "y", "rowNumber"] }
 }
 
 /// A row of `documentation2`.
@@ -46,6 +48,8 @@ struct Documentation2Row: DqliteRecord, Codable, Hashable {
         self.rowNumberOverWin1 = try row.decode()
         self.rankOverWin2 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["x", "y", "rowNumberOverWin1", "rankOverWin2"] }
 }
 
 /// A row of `documentation3`.
@@ -65,6 +69,8 @@ struct Documentation3Row: DqliteRecord, Hashable {
         self.b = try row.decode()
         self.groupConcat = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation4`.
@@ -87,6 +93,8 @@ struct Documentation4Row: DqliteRecord, Hashable {
         self.b = try row.decode()
         self.groupConcat = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation5`.
@@ -109,6 +117,8 @@ struct Documentation5Row: DqliteRecord, Hashable {
         self.c = try row.decode()
         self.groupConcat = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "c", "groupConcat"] }
 }
 
 /// A row of `documentation6`.
@@ -131,6 +141,8 @@ struct Documentation6Row: DqliteRecord, Hashable {
         self.b = try row.decode()
         self.groupConcat = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation8`.
@@ -159,6 +171,8 @@ struct Documentation8Row: DqliteRecord, Hashable {
         self.percentRank = try row.decode()
         self.cumeDist = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "rowNumber", "rank", "denseRank", "percentRank", "cumeDist"] }
 }
 
 /// A row of `documentation9`.
@@ -181,6 +195,8 @@ struct Documentation9Row: DqliteRecord, Hashable {
         self.ntile2 = try row.decode()
         self.ntile4 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "ntile2", "ntile4"] }
 }
 
 /// A row of `documentation10`.
@@ -212,6 +228,8 @@ struct Documentation10Row: DqliteRecord, Hashable {
         self.lastValue = try row.decode()
         self.nthValue3 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["b", "lead", "lag", "firstValue", "lastValue", "nthValue3"] }
 }
 
 /// A row of `documentation16`.
@@ -231,6 +249,8 @@ struct Documentation16Row: DqliteRecord, Codable, Hashable {
         self.b = try row.decode()
         self.c = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "c"] }
 }
 
 /// A row of `documentation26`.
@@ -250,6 +270,8 @@ struct Documentation26Row: DqliteRecord, Hashable {
         self.fullkey = try row.decode()
         self.value = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["rowid", "fullkey", "value"] }
 }
 
 /// A row of `documentation27`.
@@ -269,6 +291,8 @@ struct Documentation27Row: DqliteRecord, Hashable {
         self.fullkey = try row.decode()
         self.atom = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["rowid", "fullkey", "atom"] }
 }
 
 /// A row of `documentation33`.
@@ -288,6 +312,8 @@ struct Documentation33Row: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.body = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of `documentation34`.
@@ -307,6 +333,8 @@ struct Documentation34Row: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.body = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of `documentation35`.
@@ -326,6 +354,8 @@ struct Documentation35Row: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.body = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of `documentation36`.
@@ -345,6 +375,8 @@ struct Documentation36Row: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.body = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of `documentation38`.
@@ -364,6 +396,8 @@ struct Documentation38Row: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.body = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of `documentation41`.
@@ -383,6 +417,8 @@ struct Documentation41Row: DqliteRecord, Codable, Hashable {
         self.b = try row.decode()
         self.maxC = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "maxC"] }
 }
 
 /// A row of `documentation42`.
@@ -405,6 +441,8 @@ struct Documentation42Row: DqliteRecord, Codable, Hashable {
         self.minC = try row.decode()
         self.maxC = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["a", "b", "minC", "maxC"] }
 }
 
 /// A row of `documentation43`.
@@ -424,6 +462,8 @@ struct Documentation43Row: DqliteRecord, Codable, Hashable {
         self.column2 = try row.decode()
         self.column3 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["column1", "column2", "column3"] }
 }
 
 extension DqliteQueryable {

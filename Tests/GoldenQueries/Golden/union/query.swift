@@ -21,6 +21,8 @@ struct UnionOfNamesRow: DqliteRecord, Codable, Hashable {
         self.name = try row.decode()
         self.born = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "born"] }
 }
 
 extension DqliteQueryable {

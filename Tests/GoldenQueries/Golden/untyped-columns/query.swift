@@ -22,6 +22,8 @@ struct UntypedColumnsRow: DqliteRecord, Hashable {
         self.settings = try row.decode()
         self.days = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["fee", "note", "settings", "days"] }
 }
 
 extension DqliteQueryable {

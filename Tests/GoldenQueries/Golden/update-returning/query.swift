@@ -19,6 +19,8 @@ struct UpdateReturningRow: DqliteRecord, Codable, Hashable {
         self.pages = try row.decode()
         self.double = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "pages", "double"] }
 }
 
 extension DqliteQueryable {

@@ -21,6 +21,8 @@ struct UpsertRow: DqliteRecord, Codable, Hashable {
         self.due = try row.decode()
         self.reader = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["due", "reader"] }
 }
 
 extension DqliteQueryable {

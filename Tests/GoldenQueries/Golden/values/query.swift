@@ -16,6 +16,8 @@ struct ConstantsRow: DqliteRecord, Codable, Hashable {
         self.column1 = try row.decode()
         self.column2 = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["column1", "column2"] }
 }
 
 extension DqliteQueryable {

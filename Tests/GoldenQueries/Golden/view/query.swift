@@ -19,6 +19,8 @@ struct ViewRowsRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
         self.price = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "title", "price"] }
 }
 
 extension DqliteQueryable {

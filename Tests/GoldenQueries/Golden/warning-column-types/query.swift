@@ -70,6 +70,11 @@ struct EventWithWarningsRow: DqliteCodableRecord {
         self.rightPrice = try row.decode()
         self.accepted = try row.decode()
     }
+
+    static var dqliteColumns: [String] { [
+        "id", "seconds", "day", "precise", "iso", "julian", "empty", "token", "done", "created", "price", "asText",
+        "otherUnit", "rightDate", "rightSeconds", "rightPrice", "accepted"
+    ] }
 }
 
 /// A row of `eventTexts`.
@@ -86,6 +91,8 @@ struct EventTextsRow: DqliteRecord, Codable, Hashable {
         self.event = try row.decode()
         self.typed = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["event", "typed"] }
 }
 
 extension DqliteQueryable {

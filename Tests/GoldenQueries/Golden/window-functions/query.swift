@@ -28,6 +28,8 @@ struct WindowFunctionsRow: DqliteRecord, Codable, Hashable {
         self.first = try row.decode()
         self.quarter = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["title", "number", "previous", "sum", "first", "quarter"] }
 }
 
 extension DqliteQueryable {

@@ -19,6 +19,8 @@ struct CityWithCodeRow: DqliteRecord, Codable, Hashable {
         self.code = try row.decode()
         self.area = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["name", "code", "area"] }
 }
 
 extension DqliteQueryable {

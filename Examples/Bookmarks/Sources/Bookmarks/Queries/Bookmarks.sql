@@ -1,5 +1,4 @@
 -- name: addBookmark :one
--- row: Bookmark
 -- Adds a bookmark, or changes the title of an existing one. It can therefore be repeated.
 INSERT INTO bookmark (url, title, created) VALUES (:url, :title, :created)
 ON CONFLICT (url) DO UPDATE SET title = excluded.title
@@ -14,11 +13,9 @@ INSERT INTO bookmark (url, created) VALUES (:url, CURRENT_TIMESTAMP);
 INSERT INTO bookmark (url, title, created) VALUES (:url, :title, :created) ON CONFLICT (url) DO NOTHING;
 
 -- name: bookmark :optional
--- row: Bookmark
 SELECT * FROM bookmark WHERE id = :id;
 
 -- name: bookmarks :many
--- row: Bookmark
 SELECT * FROM bookmark WHERE id IN (:ids) ORDER BY id;
 
 -- name: bookmarkID :one

@@ -1,0 +1,80 @@
+/// Records the ``DataFlow`` of a statement.
+extension Interpreter {
+    /// Runs the program instead of ``run()``. Returns `nil` if the analysis does not support it.
+    func trace() -> DataFlow? {
+        let flow: DataFlow = DataFlow(self.program)
+        self.flow = flow
+        // Each new source of a value makes its loop run again.
+        self.remainingSteps *= 4
+        guard self.run() else { return nil }
+        flow.results = self.columns.map { Value(classes: $0.classes, sources: $0.sources) }
+        flow.comparisons = self.comparisons.sorted { $0.key < $1.key }.map { place, operands in
+            .init(sides: operands.map(\.value), isEquality: self.isEquality(at: place >> 8, field: place & 0xff))
+        }
+        return flow
+    }
+
+    /// Records the operands of an instruction that is about to run.
+    func traceOperands(at position: Int, _ state: MachineState, _ flow: DataFlow) {
+        let instruction: Instruction = self.program[position]
+        flow.position = position
+        var (registers, targets): ([Int], [Int]) = ([], [position])
+        switch instruction.opcode {
+        case .add, .subtract, .multiply, .divide, .remainder, .concat: registers = [instruction.p2, instruction.p1]
+        case .cast: registers = [instruction.p1]
+        case .haltIfNull: registers = [instruction.p3]
+        case .function, .pureFunc:
+            guard let count = self.calls[position]?.argumentCount else { return }
+            registers = Array(instruction.p2..<instruction.p2 + count)
+        case .aggStep where instruction.p5 > 0:
+            registers = [instruction.p2]
+            targets = self.calls.keys.filter {
+                [.aggValue, .aggFinal].contains(self.program[$0].opcode) && self.program[$0].p1 == instruction.p3
+            }
+        default: return
+        }
+        let values: [Value] = registers.map { self.read($0, state) }
+        for target in targets {
+            flow.operands[target] = zip(flow.operands[target] ?? values, values).map {
+                $0.joined(with: $1, in: self.schema)
+            }
+        }
+    }
+
+    func traceStore(_ field: Relation.Field, in column: Origin) {
+        guard let flow = self.flow, let column = column.column else { return }
+        let value: Value = Value(classes: field.classes, sources: self.sources(of: field))
+        flow.stores[column] = flow.stores[column]?.joined(with: value, in: self.schema) ?? value
+    }
+
+    /// Returns the sources of a value that the running instruction creates.
+    func newSources(_ flow: DataFlow) -> Sources {
+        let instruction: Instruction = self.program[flow.position]
+        return Sources([instruction.opcode == .variable ? .parameter(instruction.p1 - 1) : .instruction(flow.position)])
+    }
+
+    func sources(of field: Relation.Field) -> Sources? { field.sources ?? self.sources(of: field.origin) }
+
+    func sources(of origin: Origin) -> Sources? {
+        self.flow == nil ? nil : origin.column.map { Sources([.column($0)]) }
+    }
+
+    /// Returns a value that a cursor has read, with the note that its row can be missing.
+    func traced(_ value: Value, on cursor: Cursor) -> Value {
+        guard let flow = self.flow, cursor.canBeOnNullRow else { return value }
+        var value: Value = value
+        value.sources = Sources.union(value.sources ?? (cursor.canBeOnRow ? self.newSources(flow) : nil), .missing)
+        return value
+    }
+
+    private func isEquality(at position: Int, field: Int) -> Bool {
+        switch self.program[position].opcode {
+        case .eq, .ne, .found, .notFound: true
+        // The search for equal fields ends at the same key, so no instruction computes another one in between.
+        case .seekGE, .seekLE:
+            [.idxGT, .idxLT].contains(self.program[position + 1].opcode)
+                && field < Int(self.program[position + 1].p4) ?? 0
+        default: false
+        }
+    }
+}

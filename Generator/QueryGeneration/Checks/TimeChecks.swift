@@ -1,0 +1,99 @@
+/// Finds times that a statement stores, compares, subtracts, or passes to a date function in the wrong form.
+struct TimeChecks {
+    private let statement: TracedStatement
+    private let scratch: Database
+    private let samples: TimeSamples
+    private var flow: DataFlow { self.statement.flow }
+
+    /// The SQL for the current time in each form.
+    private static let now: [StoredForm: String] = [
+        .standard: "datetime('now')", .milliseconds: "strftime('%Y-%m-%d %H:%M:%f', 'now')",
+        .offset: "datetime('now') || '+00:00'", .iso8601: "strftime('%Y-%m-%dT%H:%M:%SZ', 'now')",
+        .iso8601Milliseconds: "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", .day: "date('now')", .unixSeconds: "unixepoch()",
+        .unixMilliseconds: "unixepoch() * 1000", .unixReal: "unixepoch()", .julianDay: "julianday()",
+    ]
+
+    init(_ statement: TracedStatement, _ scratch: Database) {
+        (self.statement, self.scratch, self.samples) = (statement, scratch, TimeSamples(statement, scratch))
+    }
+
+    var findings: [Mistake] {
+        var pairs: [DataFlow.Comparison] = self.flow.comparisons
+        for source in self.flow.calculations where ["-", "min", "max"].contains(self.flow.operation(source)) {
+            var sides: [Value] = self.flow.operands(of: source)
+            // A constant can be a long duration, as in `expires - 2592000000`.
+            if self.flow.operation(source) == "-" { sides.removeAll { self.samples.sample(of: $0)?.isTime != true } }
+            if sides.count == 2 { pairs.append(.init(sides: sides, isEquality: false)) }
+        }
+        let stores: [Mistake] = self.statement.stores.flatMap { column, value in
+            value.sortedSources.compactMap { self.check($0, storedIn: .column(column)) }
+        }
+        let comparisons: [Mistake] = pairs.flatMap { pair in
+            pair.sides[0].sortedSources.flatMap { first in
+                pair.sides[1].sortedSources.compactMap {
+                    self.check(min(first, $0), with: max(first, $0), pair.isEquality)
+                }
+            }
+        }
+        return stores + comparisons + self.flow.calculations.compactMap(self.checkArgument)
+    }
+
+    private func check(_ source: Source, storedIn column: Source) -> Mistake? {
+        guard let own = self.samples.sample(of: column), let form = own.form, let new = self.samples.sample(of: source),
+            !new.fits(form), !(new.form == nil && new.isNumber && own.isNumber)
+        else { return nil }
+        return Mistake(
+            self.statement.offset(of: column),
+            "\(self.statement.name(of: column)) has the stored form \(form.rawValue), but receives "
+                + "\(new.form?.rawValue ?? "another value") (\(self.statement.name(of: source))); "
+                + self.advice(for: column, form, other: new.form))
+    }
+
+    private func check(_ first: Source, with second: Source, _ isEquality: Bool) -> Mistake? {
+        guard let own = self.samples.sample(of: first), let other = self.samples.sample(of: second),
+            let origin = own.origin ?? other.origin, let form = own.sortingForm, let otherForm = other.sortingForm,
+            form != otherForm, isEquality ? !own.fits(otherForm) && !other.fits(form) : !form.compares(with: otherForm)
+        else { return nil }
+        // A difference can be a long duration, as in `expires - :now > 2592000000`.
+        if [first, second].map(self.flow.operation).contains("-"), !own.isTime || !other.isTime { return nil }
+        return Mistake(
+            self.statement.offset(of: origin),
+            "SQLite does not convert between the stored forms \(form.rawValue) (\(self.statement.name(of: first))) and "
+                + "\(otherForm.rawValue) (\(self.statement.name(of: second))), so the result is wrong; "
+                + self.advice(for: first, form, other: other.form))
+    }
+
+    private func advice(for source: Source, _ form: StoredForm, other: StoredForm?) -> String {
+        guard let column = source.column.map({ self.statement.schema.columns[$0] }) else { return "convert one side" }
+        let advice: String = "use the form of \(Self.now[form] ?? "the column")"
+        guard let other, !column.isConfigured else { return advice }
+        let type: String = other == .day ? "DqliteDay" : "Date " + other.rawValue
+        return advice
+            + ", or add \"column: \(column.table).\(column.name) \(type)\" to queries.conf if its rows have that form"
+    }
+
+    /// Checks that a date function understands its time.
+    private func checkArgument(of call: Source) -> Mistake? {
+        guard let index = TimeSamples.functions[self.flow.operation(call)] else { return nil }
+        let arguments: [TimeSamples.Sample?] = self.flow.operands(of: call).dropFirst(index).prefix(2).map(
+            self.samples.sample(of:))
+        guard arguments.allSatisfy({ $0 != nil }), let time = arguments.first ?? nil, let origin = time.origin,
+            let form = time.form
+        else { return nil }
+        // Only the first modifier can say how to read the time.
+        let modifier: [String] = arguments.dropFirst().compactMap { $0?.literal.lowercased() }
+            .filter(["'unixepoch'", "'auto'", "'julianday'"].contains)
+        guard self.scratch.literal(of: "julianday(\(([time.literal] + modifier).joined(separator: ", ")))") == nil
+        else { return nil }
+        let advice: String =
+            switch form {
+            case .unixSeconds, .unixReal: "put the modifier 'unixepoch' first"
+            case .unixMilliseconds: "divide it by 1000, and put the modifier 'unixepoch' first"
+            default: "remove the first modifier"
+            }
+        return Mistake(
+            self.statement.offset(of: call),
+            "\(self.flow.operation(call))() returns NULL for the stored form \(form.rawValue) "
+                + "(\(self.statement.name(of: origin))); \(advice)")
+    }
+}

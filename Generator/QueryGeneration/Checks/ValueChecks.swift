@@ -1,0 +1,160 @@
+/// Finds values that do not fit the columns in which a statement stores them, or with which it compares them.
+struct ValueChecks {
+    /// A kind of finding. The raw value is its name in `-- accept:`.
+    enum Kind: String, CaseIterable { case form, fraction, null, `enum`, order }
+
+    let statement: TracedStatement
+    /// A database for evaluating expressions.
+    let scratch: Database
+    private var flow: DataFlow { self.statement.flow }
+
+    func findings(of kind: Kind) -> [Mistake] {
+        let findings: [Mistake] =
+            switch kind {
+            case .form: TimeChecks(self.statement, self.scratch).findings + self.copiedForms
+            case .fraction: self.storedFractions + self.returnedFractions
+            case .null: self.nulls
+            case .enum: self.unknownCases
+            case .order: self.constantOrders
+            }
+        var seen: Set<String> = []
+        return findings.filter { seen.insert($0.message).inserted }.map {
+            Mistake($0.offset, $0.message + "; if this is intended, add \"-- accept: \(kind.rawValue)\"")
+        }
+    }
+
+    private var nulls: [Mistake] {
+        self.flow.calculations.compactMap { check in
+            guard let instruction = self.flow.instruction(check), instruction.opcode == .haltIfNull,
+                self.flow.operands(of: check)[0].classes.isOnlyNull
+            else { return nil }
+            return Mistake(
+                self.statement.query.sql.offset(0),
+                "\(instruction.p4) is NOT NULL, but gets no value, so this statement can never store its row; give the "
+                    + "column a value or a default")
+        }
+    }
+
+    /// Copies between columns that store UUIDs or amounts in different forms.
+    private var copiedForms: [Mistake] {
+        func describe(_ source: Source) -> (kind: String, form: StoredForm)? {
+            guard source.column != nil, let type = self.statement.type(of: source) else { return nil }
+            if type.isCents { return ("Decimal", .cents) }
+            return ["Decimal", "UUID"].contains(type.name) ? (type.name, type.form ?? .standard) : nil
+        }
+        return self.statement.stores.flatMap { column, value in
+            value.sortedSources.compactMap { source -> Mistake? in
+                guard let new = describe(source), let own = describe(.column(column)), new.kind == own.kind,
+                    new.form != own.form
+                else { return nil }
+                return Mistake(
+                    self.statement.offset(of: .column(column)),
+                    "\(self.statement.name(of: .column(column))) has the stored form \(own.form.rawValue), but receives "
+                        + "\(new.form.rawValue) (\(self.statement.name(of: source))); convert the value")
+            }
+        }
+    }
+
+    // MARK: Cents
+
+    private var storedFractions: [Mistake] {
+        self.statement.stores.filter {
+            self.statement.schema.columns[$0.column].type.isCents && self.canHaveFraction($0.value)
+        }
+        .map { column, _ in
+            Mistake(
+                self.statement.offset(of: .column(column)),
+                "\(self.statement.name(of: .column(column))) contains cents, but can receive a fraction, which "
+                    + "cannot be read; write round() around the value")
+        }
+    }
+
+    /// A column converts a REAL without a fraction to an INTEGER, but a result does not.
+    private var returnedFractions: [Mistake] {
+        let sql: SQLText = self.statement.query.sql
+        return zip(self.statement.function.columns, self.flow.results)
+            .filter { $0.type.isCents && ($1.classes.notNull == .real || self.canHaveFraction($1)) }
+            .map { column, _ in
+                Mistake(
+                    sql.offset(sql.firstName(column.name) ?? 0),
+                    "\(column.name) can be a REAL, which cannot be read as cents; write CAST(round(…) AS INTEGER)")
+            }
+    }
+
+    private func canHaveFraction(_ value: Value) -> Bool {
+        func isReal(_ value: Value) -> Bool { value.classes.notNull == .real }
+        func createsFraction(_ source: Source) -> Bool {
+            if let type = self.statement.type(of: source) {
+                return ["Double", "Float", "Decimal"].contains(type.name) && !type.isCents
+            }
+            if let number = self.flow.literal(source).flatMap(Double.init) { return number != number.rounded() }
+            let name: String = self.flow.operation(source)
+            if name == "/" { return self.flow.operands(of: source).contains(where: isReal) }
+            return name == "avg" || name != "round" && FunctionCall.rules[name]?.classes == .real
+        }
+        func isWhole(_ source: Source) -> Bool {
+            let name: String = self.flow.operation(source)
+            if name == "round" {
+                return self.flow.operands(of: source).dropFirst().flatMap(\.sortedSources).allSatisfy {
+                    self.flow.literal($0) == "0"
+                }
+            }
+            let declared: DeclaredFunction? = self.statement.schema.functions.first { $0.name == name }
+            return ["ceil", "ceiling", "floor", "trunc", "count", "%"].contains(name)
+                || self.flow.castType(source) == "INTEGER"
+                || (declared?.result.notNull ?? FunctionCall.rules[name]?.classes) == .integer
+        }
+        return self.flow.leaves(of: value.sortedSources) { !isWhole($0) && !createsFraction($0) }.contains(
+            where: createsFraction)
+    }
+
+    // MARK: Enums
+
+    private var unknownCases: [Mistake] {
+        var pairs: [(column: Int, value: Value)] = self.statement.stores
+        for comparison in self.flow.comparisons where comparison.isEquality {
+            for (own, other) in zip(comparison.sides, comparison.sides.reversed()) {
+                // In `coalesce(state, 'none') = 'none'`, the constant is not meant for the column.
+                if own.sortedSources.count == 1, let column = own.sortedSources[0].column {
+                    pairs.append((column, other))
+                }
+            }
+        }
+        return pairs.flatMap { index, value -> [Mistake] in
+            let column: Schema.Column = self.statement.schema.columns[index]
+            guard let list = column.enumValues else { return [] }
+            let (type, collation): (String, String) = (
+                column.type.classes == .integer ? "NUMERIC" : "TEXT", Schema.quoted(column.collation)
+            )
+            return value.sortedSources.compactMap(self.flow.literal)
+                .filter { self.scratch.literal(of: "CAST(\($0) AS \(type)) COLLATE \(collation) IN (\(list))") == "0" }
+                .map {
+                    Mistake(
+                        self.statement.offset(of: .column(index)),
+                        "\($0) is not a case of \(column.type.name) (\(column.table).\(column.name)); use one of \(list)"
+                    )
+                }
+        }
+    }
+
+    // MARK: Sorting
+
+    private var constantOrders: [Mistake] {
+        let sql: SQLText = self.statement.query.sql
+        return sql.tokens.indices.filter { sql.isWord($0, "ORDER") }.flatMap { order -> [Mistake] in
+            let depth: Int = sql.depths[order]
+            let end: Int =
+                sql.first(from: order, depth: depth) { sql.isWord($0, in: ["LIMIT", "ON", "RETURNING"]) }
+                ?? sql.end(from: order, depth: depth)
+            return (order + 2..<end).split { sql.depths[$0] == depth && sql.isSymbol($0, ",") }.compactMap { term in
+                let expression: [Int] = term.prefix { !sql.isWord($0, in: ["ASC", "DESC", "COLLATE", "NULLS"]) }
+                    .filter { !sql.isSymbol($0, "(") && !sql.isSymbol($0, ")") }
+                guard expression.count == 1, sql.isParameter(expression[0]) else { return nil }
+                return Mistake(
+                    sql.offset(expression[0]),
+                    "a parameter is a value, not the name of a column, so it sorts nothing; choose the column with "
+                        + "CASE, or compose the query in Swift")
+            }
+        }
+    }
+}

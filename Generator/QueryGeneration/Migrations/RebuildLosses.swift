@@ -1,0 +1,73 @@
+/// Finds the triggers and UNIQUE indexes that disappear with a table which a migration replaces.
+struct RebuildLosses {
+    private struct Object {
+        var isTrigger: Bool
+        var name: String
+        var table: String
+        /// The columns of an index as SQL strings, without its expressions.
+        var columns: String
+    }
+
+    /// The names in the lines `dropped:`, in lowercase.
+    var accepted: Set<String> = []
+    private var before: [Object] = []
+    private var lost: [(object: Object, file: SourceFile, offset: Int)] = []
+
+    /// Call this before a migration runs.
+    mutating func begin(_ sql: SQLText, _ database: Database) throws(SQLError) {
+        self.before = []
+        guard sql.tokens.indices.contains(where: { sql.isWord($0, in: ["DROP", "RENAME"]) }) else { return }
+        try database.rows(
+            """
+            SELECT type = 'trigger', name, tbl_name, (SELECT group_concat(quote(name)) FROM pragma_index_info(s.name)
+                WHERE name NOTNULL AND s.type = 'index')
+            FROM sqlite_schema AS s WHERE type = 'trigger' OR sql LIKE 'CREATE UNIQUE INDEX%' ORDER BY name
+            """
+        ) {
+            self.before.append(
+                Object(isTrigger: $0.integer(0) != 0, name: $0.text(1), table: $0.text(2), columns: $0.text(3)))
+        }
+    }
+
+    /// Call this after it has run. It can also repair an earlier loss, or confirm it with a DROP.
+    ///
+    /// - Parameter parts: The tokens that have run.
+    mutating func end(_ sql: SQLText, parts: [Range<Int>], _ database: Database) {
+        guard !self.before.isEmpty || !self.lost.isEmpty else { return }
+        var drops: [String: Int] = [:]
+        for token in parts.joined() where sql.isWord(token, "DROP") {
+            var name: Int = token + (sql.isWord(token + 2, "IF") ? 4 : 2)
+            if sql.isSymbol(name + 1, ".") { name += 2 }
+            drops["\(sql.name(token + 1) ?? "") \(sql.name(name) ?? "")".lowercased()] = token
+        }
+        self.lost += self.before.map { ($0, sql.file, sql.offset(drops["table " + $0.table.lowercased()] ?? 0)) }
+        self.lost.removeAll { object, _, _ in
+            drops[(object.isTrigger ? "trigger " : "index ") + object.name.lowercased()] != nil
+                || !Self.isMissing(object, database)
+        }
+    }
+
+    func report(_ diagnostics: inout Diagnostics) {
+        for (object, file, offset) in self.lost where !self.accepted.contains(object.name.lowercased()) {
+            diagnostics.warning(
+                file, offset,
+                "this migration replaces \(object.table), which loses the \(object.isTrigger ? "trigger" : "UNIQUE index") "
+                    + "\(object.name); create it again, in a new migration if this one was applied; if this is intended, "
+                    + "add \"dropped: \(ColumnExpansion.quoted(object.name))\" to queries.conf")
+        }
+    }
+
+    /// Returns `true` if the table still exists, and has neither the object nor another key on the same columns.
+    private static func isMissing(_ object: Object, _ database: Database) -> Bool {
+        let (table, name): (String, String) = (Schema.quoted(object.table), Schema.quoted(object.name))
+        let ofTable: String = "SELECT 1 FROM sqlite_schema WHERE tbl_name = \(table) COLLATE NOCASE"
+        let isOther: String = "name ISNULL OR name COLLATE NOCASE NOT IN (\(object.columns))"
+        let hasKey: String = """
+            EXISTS (SELECT 1 FROM pragma_index_list(\(table)) AS list WHERE "unique" AND (list.name = \(name) COLLATE NOCASE
+                OR NOT partial AND NOT EXISTS (SELECT 1 FROM pragma_index_info(list.name) WHERE \(isOther))))
+            OR (SELECT max(\(isOther)) FROM pragma_table_info(\(table)) WHERE pk) IS 0
+            """
+        let hasTrigger: String = "EXISTS (\(ofTable) AND type = 'trigger' AND name = \(name) COLLATE NOCASE)"
+        return database.literal(of: "EXISTS (\(ofTable)) AND NOT (\(object.isTrigger ? hasTrigger : hasKey))") == "1"
+    }
+}

@@ -1,0 +1,176 @@
+/// The structs of the tables and views that statements return whole.
+struct TableRows {
+    /// The result of `SELECT *`.
+    private struct Row {
+        var table: Schema.Table
+        var type: String
+        var columns: [QueryFunction.Column]
+        /// The origin of each column, or `nil` for a VIRTUAL one, which a write computes from its parameters.
+        var origins: [Provenance?]
+    }
+
+    /// The stored columns from which a result comes, and the last step of its calculation.
+    private struct Provenance: Equatable {
+        var columns: [Int]
+        var operations: Set<String>
+
+        init(_ value: Value, _ flow: DataFlow) {
+            self.columns = flow.leaves(of: value.sortedSources) { _ in true }.compactMap(\.column)
+            self.operations = Set(value.sortedSources.filter { $0.column == nil }.map(flow.operation))
+        }
+    }
+
+    private let settings: Configuration
+    private let analyzer: QueryAnalyzer
+    /// The tables, by their names in lowercase.
+    private let tables: [String: Schema.Table]
+    private var rows: [String: Row?] = [:]
+    /// The rows that statements use, by type.
+    private var used: [String: Row] = [:]
+    /// The types of the other rows.
+    private var otherTypes: Set<String> = []
+
+    /// Returns `nil` if the defaults give tables no structs.
+    init?(_ settings: Configuration, _ analyzer: QueryAnalyzer, _ diagnostics: inout Diagnostics) {
+        guard let file = settings.file, case let defaults = settings.defaults ?? .first else { return nil }
+        for setting in settings.tables {
+            do throws(Mistake) {
+                guard defaults >= .fourth else { throw Mistake(setting.offset, "this setting needs \"defaults: 4\"") }
+                _ = try analyzer.schema.table(setting.table, at: setting.offset)
+            } catch {
+                diagnostics.error(file, error.offset, error.message)
+            }
+        }
+        guard defaults >= .fourth else { return nil }
+        // The statements' own analyzer warns only once about each column.
+        (self.settings, self.analyzer) = (settings, QueryAnalyzer(analyzer.indexed, plain: analyzer.plain, defaults))
+        self.tables = Dictionary(analyzer.schema.tables.map { ($0.name.lowercased(), $0) }) { first, _ in first }
+    }
+
+    var code: [RowCode] {
+        self.used.sorted { $0.key < $1.key }.map { RowCode($0, of: $1.table, $1.columns, self.settings) }
+    }
+
+    var typeNames: Set<String> { Set(self.used.values.flatMap(\.columns).flatMap(\.type.identifiers)) }
+
+    /// Gives the struct of a table to the result, and to each `sqlc.embed`, that has exactly its columns.
+    mutating func apply(to function: inout QueryFunction, of query: Query, _ flow: DataFlow) throws(Mistake) {
+        guard let ownType = function.rowType else { return }
+        let (sql, columns): (SQLText, [QueryFunction.Column]) = (query.sql, function.columns)
+        // A view can have the columns of its table, so prefer what the outermost query selects from.
+        func rank(_ token: Int) -> (Int, Int, Int) {
+            (sql.depths[token], sql.isWord(token - 1, in: ["FROM", "JOIN", "INTO", "UPDATE"]) ? 0 : 1, token)
+        }
+        let tables: [Schema.Table] = sql.tokens.indices.sorted { rank($0) < rank($1) }.compactMap {
+            sql.name($0).flatMap { self.tables[$0.lowercased()] }
+        }
+        let embedded: [String] = Set(columns.compactMap(\.group)).sorted()
+        let groups: [String?] = embedded.isEmpty ? [nil] : embedded
+        for group in groups where flow.results.count == columns.count {
+            let indexes: [Int] = columns.indices.filter { columns[$0].group == group }
+            for table in tables {
+                guard let row = self.row(of: table, count: indexes.count),
+                    let isOptional = Self.match(row, indexes, of: columns, flow),
+                    group != nil || !isOptional && query.rowType?.text ?? row.type == row.type
+                else { continue }
+                try self.use(row, by: function, at: query.nameOffset)
+                guard group != nil else {
+                    (function.rowType, function.sharesRowType) = (row.type, true)
+                    return
+                }
+                for (index, own) in zip(indexes, row.columns) {
+                    // The conformances of the statement's row depend on these types.
+                    let canBeNull: Bool = own.type.isOptional || isOptional && own.type.name != SwiftType.value.name
+                    function.columns[index].type = own.type
+                    function.columns[index].type.isOptional = canBeNull
+                    function.columns[index].table = ValueType(
+                        SwiftType(name: row.type, classes: .none), isOptional: isOptional)
+                }
+                break
+            }
+        }
+        self.otherTypes.insert(ownType)
+        if let row = self.used[ownType] { throw Self.conflict(row, at: query.rowType?.offset ?? query.nameOffset) }
+    }
+
+    /// Returns whether the table's row can be missing, or `nil` if the columns at the indexes are not those of the row.
+    private static func match(_ row: Row, _ indexes: [Int], of columns: [QueryFunction.Column], _ flow: DataFlow)
+        -> Bool?
+    {
+        var indexes: [Int] = indexes
+        if indexes.map({ columns[$0].key }) != row.columns.map(\.key) {
+            // The client finds columns in another order by their names, ignoring case.
+            guard row.columns.allSatisfy({ !$0.key.isEmpty && $0.key.allSatisfy(\.isASCII) }) else { return nil }
+            indexes = row.columns.compactMap { own in
+                indexes.first { columns[$0].key.lowercased() == own.key.lowercased() }
+            }
+            guard Set(indexes).count == row.columns.count else { return nil }
+        }
+        for (index, (own, origin)) in zip(indexes, zip(row.columns, row.origins)) {
+            guard origin == nil || origin == Provenance(flow.results[index], flow),
+                self.canUse(own.type, for: columns[index], isStored: origin?.operations.isEmpty == true)
+            else { return nil }
+        }
+        let canBeNull: [Bool] = indexes.map {
+            columns[$0].type.name == SwiftType.value.name
+                ? flow.results[$0].classes.canBeNull : columns[$0].type.isOptional
+        }
+        if zip(canBeNull, row.columns).contains(where: {
+            $0 && !$1.type.isOptional && $1.type.name != SwiftType.value.name
+        }) {
+            return canBeNull.contains(false) ? nil : true
+        }
+        return columns[indexes[0]].group != nil && !canBeNull.contains(false)
+            && indexes.contains { flow.results[$0].sources?.canBeMissing == true }
+    }
+
+    /// Returns `true` if a result can have the type of a table's column. The analysis can lose that type, for example
+    /// in a temporary table.
+    private static func canUse(_ type: ValueType, for result: QueryFunction.Column, isStored: Bool) -> Bool {
+        if result.choosesNull { return result.type == type }
+        if result.type.name == type.name, result.type.form == type.form { return true }
+        // With another kind of number, code such as `row.price / 2 > 50` would compile, and mean something else.
+        let numbers: Set<String> = ["Int", "Double", "Float", "Decimal"]
+        return isStored && !result.isAnnotated && !numbers.isSuperset(of: [type.name, result.type.name])
+    }
+
+    /// Returns the row of a table if it has this number of columns.
+    private mutating func row(of table: Schema.Table, count: Int) -> Row? {
+        let columns: [Schema.Column] = self.analyzer.schema.columns[table.columns].filter { !$0.isHidden }
+        guard columns.count == count else { return nil }
+        if let known = self.rows[table.name] { return known }
+        var ignored: Diagnostics = Diagnostics()
+        let query: Query = Query(
+            name: "all", nameOffset: 0, command: .many, commandName: ":many", commandOffset: 0, allowsScan: true,
+            sql: SQLText("SELECT * FROM " + table.name.enclosed(in: "\"")))
+        var row: Row?
+        // If a view needs annotations, each of its statements keeps its own struct.
+        if let (function, flow) = try? self.analyzer.analyze(query, &ignored), flow.results.count == count {
+            // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
+            let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
+            let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
+            row = Row(
+                table: table, type: setting ?? SwiftName.type(name) + "Record", columns: function.columns,
+                origins: zip(columns, flow.results).map { $0.isStored ? Provenance($1, flow) : nil })
+        }
+        self.rows[table.name] = .some(row)
+        return row
+    }
+
+    private mutating func use(_ row: Row, by function: QueryFunction, at offset: Int) throws(Mistake) {
+        let needed: [String] =
+            ["Migrations", "DqliteRecord", "DqliteCodableRecord", "DqliteHashableRecord"] + function.typeNames
+            + self.settings.columns.map(\.type.name)
+        guard self.used[row.type]?.table.name ?? row.table.name == row.table.name, !self.otherTypes.contains(row.type),
+            !needed.contains(row.type)
+        else { throw Self.conflict(row, at: offset) }
+        self.used[row.type] = row
+    }
+
+    private static func conflict(_ row: Row, at offset: Int) -> Mistake {
+        Mistake(
+            offset,
+            "\(row.type) is the struct of \(row.table.name), and also another type; rename one of them, as with "
+                + "\"table: \(ColumnExpansion.quoted(row.table.name)) NAME\" in queries.conf")
+    }
+}
