@@ -1,8 +1,4 @@
-#if canImport(FoundationEssentials)
-    public import FoundationEssentials
-#else
-    public import Foundation
-#endif
+public import Foundation
 
 extension DqliteServerStoreError: LocalizedError {
     /// The description, which `localizedDescription` returns too.
