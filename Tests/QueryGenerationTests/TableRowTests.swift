@@ -61,6 +61,14 @@ import Testing
         #expect(self.generate(sql).code.contains("var \(property)\n"))
     }
 
+    @Test func viewWithAnAnnotatedAmountHasAStruct() {
+        let code: String = SampleSchema.generate(
+            "-- column: total DqliteMoney\nSELECT * FROM bill", settings: "defaults: 4\ntype: MONEY DqliteMoney",
+            schema: "CREATE TABLE t (a MONEY, n INTEGER); CREATE VIEW bill AS SELECT n, a * n AS total FROM t"
+        ).code
+        #expect(code.contains("Sequence<BillRecord>"))
+    }
+
     @Test func lowerDefaultsKeepTheirTypes() {
         let code: String = self.generate("SELECT * FROM task", "defaults: 3").code
         #expect(code.contains("struct RunRow") && code.contains("var due: Date?"))

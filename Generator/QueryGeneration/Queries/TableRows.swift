@@ -24,7 +24,7 @@ struct TableRows {
     private let analyzer: QueryAnalyzer
     /// The tables, by their names in lowercase.
     private let tables: [String: Schema.Table]
-    private var rows: [String: Row?] = [:]
+    private var rows: [String: Row] = [:]
     /// The rows that statements use, by type.
     private var used: [String: Row] = [:]
     /// The types of the other rows.
@@ -69,7 +69,7 @@ struct TableRows {
         for group in groups where flow.results.count == columns.count {
             let indexes: [Int] = columns.indices.filter { columns[$0].group == group }
             for table in tables {
-                guard let row = self.row(of: table, count: indexes.count),
+                guard let row = self.row(of: table, count: indexes.count, query.columnTypes),
                     let isOptional = Self.match(row, indexes, of: columns, flow),
                     group != nil || !isOptional && query.rowType?.text ?? row.type == row.type
                 else { continue }
@@ -135,26 +135,29 @@ struct TableRows {
     }
 
     /// Returns the row of a table if it has this number of columns.
-    private mutating func row(of table: Schema.Table, count: Int) -> Row? {
+    private mutating func row(of table: Schema.Table, count: Int, _ annotations: [Query.TypeAnnotation]) -> Row? {
         let columns: [Schema.Column] = self.analyzer.schema.columns[table.columns].filter { !$0.isHidden }
         guard columns.count == count else { return nil }
         if let known = self.rows[table.name] { return known }
         var ignored: Diagnostics = Diagnostics()
-        let query: Query = Query(
+        var query: Query = Query(
             name: "all", nameOffset: 0, command: .many, commandName: ":many", commandOffset: 0, allowsScan: true,
             sql: SQLText("SELECT * FROM " + table.name.enclosed(in: "\"")))
-        var row: Row?
-        // If a view needs annotations, each of its statements keeps its own struct.
-        if let (function, flow) = try? self.analyzer.analyze(query, &ignored), flow.results.count == count {
-            // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
-            let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
-            let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
-            row = Row(
-                table: table, type: setting ?? SwiftName.type(name) + "Record", columns: function.columns,
-                origins: zip(columns, flow.results).map { $0.isStored ? Provenance($1, flow) : nil })
+        var result: (function: QueryFunction, flow: DataFlow)? = try? self.analyzer.analyze(query, &ignored)
+        if result == nil {
+            // A view that computes amounts needs annotations, which its first statement provides.
+            let names: [String?] = columns.flatMap { [$0.name, SwiftName.variable($0.name)] }
+            query.columnTypes = annotations.filter { names.contains($0.name) }
+            result = try? self.analyzer.analyze(query, &ignored)
         }
-        self.rows[table.name] = .some(row)
-        return row
+        guard let (function, flow) = result, flow.results.count == count else { return nil }
+        // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
+        let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
+        let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
+        self.rows[table.name] = Row(
+            table: table, type: setting ?? SwiftName.type(name) + "Record", columns: function.columns,
+            origins: zip(columns, flow.results).map { $0.isStored ? Provenance($1, flow) : nil })
+        return self.rows[table.name]
     }
 
     private mutating func use(_ row: Row, by function: QueryFunction, at offset: Int) throws(Mistake) {
