@@ -7,8 +7,9 @@ import Testing
 @Suite(.exclusive) struct ValueCheckTests {
     private static let schema: String = """
         CREATE TABLE t (
-            id INTEGER PRIMARY KEY, n INTEGER NOT NULL, rate REAL, day DATE, plain DATETIME, iso TEXT, ms INTEGER UNIQUE,
-            s INTEGER, price INTEGER, old INTEGER, state TEXT CHECK (state IN ('open', 'paid')), a UUID, b BLOB);
+            id INTEGER PRIMARY KEY, n INTEGER NOT NULL, rate REAL, day DATE, plain DATETIME, iso TEXT,
+            ms INTEGER UNIQUE, s INTEGER, price INTEGER, old INTEGER,
+            state TEXT CHECK (state IN ('open', 'paid')), a UUID, b BLOB);
         CREATE TABLE k (at DATETIME NOT NULL PRIMARY KEY, level INTEGER CHECK (level IN (-1, 2)))
         """
     private static let settings: String = """

@@ -49,8 +49,8 @@ struct ValueChecks {
                 else { return nil }
                 return Mistake(
                     self.statement.offset(of: .column(column)),
-                    "\(self.statement.name(of: .column(column))) has the stored form \(own.form.rawValue), but receives "
-                        + "\(new.form.rawValue) (\(self.statement.name(of: source))); convert the value")
+                    "\(self.statement.name(of: .column(column))) has the stored form \(own.form.rawValue), "
+                        + "but receives \(new.form.rawValue) (\(self.statement.name(of: source))); convert the value")
             }
         }
     }
@@ -131,7 +131,8 @@ struct ValueChecks {
                 .map {
                     Mistake(
                         self.statement.offset(of: .column(index)),
-                        "\($0) is not a case of \(column.type.name) (\(column.table).\(column.name)); use one of \(list)"
+                        "\($0) is not a case of \(column.type.name) (\(column.table).\(column.name)); "
+                            + "use one of \(list)"
                     )
                 }
         }

@@ -51,9 +51,10 @@ struct RebuildLosses {
         for (object, file, offset) in self.lost where !self.accepted.contains(object.name.lowercased()) {
             diagnostics.warning(
                 file, offset,
-                "this migration replaces \(object.table), which loses the \(object.isTrigger ? "trigger" : "UNIQUE index") "
-                    + "\(object.name); create it again, in a new migration if this one was applied; if this is intended, "
-                    + "add \"dropped: \(ColumnExpansion.quoted(object.name))\" to queries.conf")
+                "this migration replaces \(object.table), which loses the "
+                    + "\(object.isTrigger ? "trigger" : "UNIQUE index") "
+                    + "\(object.name); create it again, in a new migration if this one was applied; "
+                    + "if this is intended, add \"dropped: \(ColumnExpansion.quoted(object.name))\" to queries.conf")
         }
     }
 
@@ -63,7 +64,8 @@ struct RebuildLosses {
         let ofTable: String = "SELECT 1 FROM sqlite_schema WHERE tbl_name = \(table) COLLATE NOCASE"
         let isOther: String = "name ISNULL OR name COLLATE NOCASE NOT IN (\(object.columns))"
         let hasKey: String = """
-            EXISTS (SELECT 1 FROM pragma_index_list(\(table)) AS list WHERE "unique" AND (list.name = \(name) COLLATE NOCASE
+            EXISTS (SELECT 1 FROM pragma_index_list(\(table)) AS list
+                WHERE "unique" AND (list.name = \(name) COLLATE NOCASE
                 OR NOT partial AND NOT EXISTS (SELECT 1 FROM pragma_index_info(list.name) WHERE \(isOther))))
             OR (SELECT max(\(isOther)) FROM pragma_table_info(\(table)) WHERE pk) IS 0
             """

@@ -65,7 +65,8 @@ final class ColumnWarnings {
         }
         if type.name == SwiftType.money.name, self.stored("1", in: column)?.classes != .integer {
             return
-                "has the type \(column.declaredType), so SQLite does not store cents as an INTEGER; declare it as INTEGER"
+                "has the type \(column.declaredType), so SQLite does not store cents as an INTEGER; "
+                + "declare it as INTEGER"
         }
         guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
         else { return nil }

@@ -34,7 +34,8 @@ extension DqliteRowDecoder {
         guard Set(indexes).count == own.count else {
             var error: DqliteDecodingError = self.rejection(of: record)
             error.reason =
-                "column \(stray) \"\(names[stray])\" is out of place; select \(own.joined(separator: ", ")) in this order"
+                "column \(stray) \"\(names[stray])\" is out of place; "
+                + "select \(own.joined(separator: ", ")) in this order"
             throw error
         }
         return indexes
