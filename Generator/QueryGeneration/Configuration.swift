@@ -47,7 +47,7 @@ struct Configuration {
     private(set) var columns: [ColumnType] = []
     /// The names for the structs of tables.
     private(set) var tables: [(table: String, type: String, offset: Int)] = []
-    /// The triggers and indexes that a migration may lose, in lowercase.
+    /// The triggers, indexes, and constraints that a migration may lose, in lowercase.
     private(set) var dropped: Set<String> = []
     private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
     private(set) var collations: [String] = []

@@ -53,6 +53,7 @@ package struct QueryGeneration: Sendable {
             var schema = try Schema(database, types: TypeMap(settings.types, settings.defaults ?? .first))
             schema.functions = settings.functions.map(\.function)
             let enums = try schema.apply(settings, database, &self.log)
+            schema.checkGeneratedAmounts(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)

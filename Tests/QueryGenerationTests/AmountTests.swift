@@ -78,6 +78,18 @@ import Testing
         #expect(code.contains("x: Int") && messages == [], "\(messages)")
     }
 
+    @Test(arguments: [("a * n", true), ("a + 1", true), ("a > 0", false), ("n * 2", false)])
+    func storedColumnFromCentsNeedsASetting(_ expression: String, _ isAmount: Bool) {
+        func messages(_ line: String) -> [String] {
+            SampleSchema.generate(
+                "SELECT * FROM t WHERE x > :x", settings: "defaults: 4\ncolumn: t.a DqliteMoney\n" + line,
+                schema: "CREATE TABLE t (a INTEGER, n INTEGER, x INTEGER AS (\(expression)) STORED)"
+            ).messages
+        }
+        #expect(messages("").map { $0.contains("\"column: t.x DqliteMoney\"") } == (isAmount ? [true] : []))
+        #expect(messages("column: t.x DqliteMoney") == [] && messages("column: t.x Int") == [])
+    }
+
     @Test func virtualColumnHasTheTypeOfItsSetting() {
         let (code, messages): (String, [String]) = SampleSchema.generate(
             "SELECT n, x FROM t", settings: "defaults: 4\ntype: MONEY DqliteMoney",

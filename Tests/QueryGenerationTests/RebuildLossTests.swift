@@ -6,6 +6,7 @@ import Testing
 @Suite(.exclusive) struct RebuildLossTests {
     private static let schema: String = """
         CREATE TABLE t (a, b);
+        CREATE TABLE k (a UNIQUE, b, c, UNIQUE (b, c));
         CREATE UNIQUE INDEX one ON t (a);
         CREATE INDEX plain ON t (b);
         CREATE TRIGGER audit AFTER INSERT ON t BEGIN SELECT 1; END;
@@ -21,6 +22,11 @@ import Testing
             ["audit"]
         ),
         (["DROP TRIGGER audit; CREATE TABLE n (a, b); DROP TABLE t; ALTER TABLE n RENAME TO t;"], ["one"]),
+        (["DROP TABLE k; CREATE TABLE k (a, b, c);"], ["\"k(a)\"", "\"k(b,c)\""]),
+        (["DROP TABLE k; CREATE TABLE k (a, b, c, UNIQUE (c, b));"], ["\"k(a)\""]),
+        (["DROP TABLE k; CREATE TABLE k (a PRIMARY KEY, b);"], []),
+        (["ALTER TABLE k RENAME a TO d;", "DROP TABLE k;"], []),
+        (["ALTER TABLE k RENAME a TO d; ALTER TABLE k ADD a;"], []),
         (["DROP TABLE t;"], []),
         (["ALTER TABLE t RENAME a TO c;", "ALTER TABLE t RENAME TO u;"], []),
     ]

@@ -76,6 +76,12 @@ import Testing
         #expect(self.generate("SELECT due FROM task", "defaults: 4\ntype: DATE Date").code.contains("Sequence<Date?>"))
     }
 
+    @Test(arguments: [("String", "error:"), ("Error", "warning:"), ("Data", "warning:"), ("Task", "warning:")])
+    func nameOfASwiftTypeIsReported(_ name: String, _ severity: String) {
+        let messages: [String] = self.generate("SELECT * FROM box", "defaults: 4\ntable: box " + name).messages
+        #expect(messages.map { $0.contains(severity) && $0.contains(name) } == [true], "\(messages)")
+    }
+
     @Test func settingRulesOutNull() {
         let (sql, line): (String, String) = ("SELECT key FROM data", "\ncolumn: data.key String!")
         #expect(self.generate(sql, "defaults: 4" + line).code.contains("Sequence<String>"))

@@ -10,9 +10,11 @@ import Testing
             id INTEGER PRIMARY KEY, n INTEGER NOT NULL, rate REAL, day DATE, plain DATETIME, iso TEXT,
             ms INTEGER UNIQUE, s INTEGER, price INTEGER, old INTEGER,
             state TEXT CHECK (state IN ('open', 'paid')), a UUID, b BLOB);
+        CREATE TABLE d (up DATE UNIQUE, down DATE, UNIQUE (down DESC));
         CREATE TABLE k (at DATETIME NOT NULL PRIMARY KEY, level INTEGER CHECK (level IN (-1, 2)))
         """
     private static let settings: String = """
+        type: DATE DqliteDay
         column: t.iso Date iso8601
         column: t.ms Date unix-milliseconds
         column: t.s Date unix-seconds
@@ -48,6 +50,18 @@ import Testing
         ("form", "UPDATE t SET a = b RETURNING id"),
         ("form", "INSERT INTO k VALUES (unixepoch(), 2) RETURNING level"),
         ("form", "INSERT INTO t (n, ms) SELECT n, s FROM t ORDER BY n RETURNING id"),
+        ("form", "SELECT id FROM t WHERE ms + :ttl > :now"),
+        ("form", "SELECT id FROM t WHERE s > :now - :ttl"),
+        ("form", "SELECT id FROM t WHERE :now - ms > 2592000000"),
+        ("form", "UPDATE t SET ms = :now + 60000 RETURNING id"),
+        ("form", "UPDATE t SET s = :now + :ttl RETURNING id"),
+        ("form", "SELECT id FROM t WHERE day >= datetime('now')"),
+        ("form", "SELECT id FROM t WHERE CURRENT_TIMESTAMP > day"),
+        ("form", "SELECT up FROM d WHERE up >= datetime('now')"),
+        ("form", "SELECT up FROM d WHERE down >= datetime('now')"),
+        ("fraction", "SELECT id FROM t WHERE price > 19.99"),
+        ("fraction", "SELECT id FROM t WHERE price + old BETWEEN 0 AND 19.99"),
+        ("fraction", "UPDATE t SET price = '19.99' RETURNING id"),
         ("fraction", "UPDATE t SET price = price * 1.1 RETURNING id"),
         ("fraction", "UPDATE t SET old = old * rate RETURNING id"),
         ("fraction", "UPDATE t SET price = price / 2.0 RETURNING id"),
@@ -83,7 +97,16 @@ import Testing
         "SELECT id FROM t WHERE date(ms / 1000, 'unixepoch') = date(s, 'auto')",
         "SELECT id FROM t WHERE julianday('now') - julianday(iso) > 7",
         "SELECT id FROM t WHERE day = date('now')",
-        "SELECT id FROM t WHERE ms - :at > 2592000000",
+        "-- param: at Date unix-milliseconds\nSELECT id FROM t WHERE ms - :at > 2592000000",
+        "-- param: now Date unix-milliseconds\nSELECT id FROM t WHERE ms + :ttl > :now",
+        "-- param: now Date unix-seconds\nUPDATE t SET s = :now + :ttl RETURNING id",
+        "-- param: now Int\nUPDATE t SET ms = :now + 60000 RETURNING id",
+        "UPDATE t SET ms = ms + :ttl, s = unixepoch() + :ttl RETURNING id",
+        "SELECT max(ms) - min(ms) > :span FROM t",
+        "SELECT id FROM t WHERE day > datetime('now') OR day <= datetime('now') OR plain >= day",
+        "SELECT up FROM d WHERE up <= datetime('now')",
+        "SELECT up FROM d WHERE down <= datetime('now')",
+        "SELECT id FROM t WHERE price / 100.0 > 19.99 OR price > old * 1.5 OR price = '1999'",
         "SELECT id FROM t WHERE unixepoch() * 1000 - ms > 2592000000",
         "SELECT level FROM k WHERE at BETWEEN date('now') AND date('now', '+1 day')",
         "UPDATE t SET s = strftime('%s', 'now'), ms = s * 1000, plain = datetime(iso), day = CURRENT_DATE RETURNING id",
@@ -96,6 +119,12 @@ import Testing
         "SELECT id FROM t WHERE n ORDER BY CASE :sort WHEN 'n' THEN n END, n = :n LIMIT :a, :b",
     ])
     func rightStatementIsSilent(_ sql: String) { #expect(self.generate(sql, defaults: 4).messages == []) }
+
+    @Test(arguments: [("19.99", "1999 for"), ("price + 0.5", "1999 for"), ("19.99 * n", "convert whole units")])
+    func adviceForWholeUnitsConvertsThem(_ value: String, _ advice: String) {
+        let messages: [String] = self.generate("UPDATE t SET price = \(value) RETURNING id", defaults: 4).messages
+        #expect(messages.map { $0.contains(advice) } == [true], "\(messages)")
+    }
 
     @Test func missingValueIsAnErrorWithTheFourthDefaults() {
         let messages: [String] = self.generate("-- accept: form\nINSERT INTO t DEFAULT VALUES RETURNING *", defaults: 4)

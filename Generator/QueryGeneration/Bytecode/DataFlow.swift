@@ -40,6 +40,8 @@ final class DataFlow {
     struct Comparison {
         var sides: [Value]
         var isEquality: Bool
+        /// The index of `a` in ``sides`` for `a >= b` and its negation `a < b`, or `nil` for other comparisons.
+        var boundedSide: Int?
     }
 
     let program: [Instruction]

@@ -9,7 +9,9 @@ extension Interpreter {
         guard self.run() else { return nil }
         flow.results = self.columns.map { Value(classes: $0.classes, sources: $0.sources) }
         flow.comparisons = self.comparisons.sorted { $0.key < $1.key }.map { place, operands in
-            .init(sides: operands.map(\.value), isEquality: self.isEquality(at: place >> 8, field: place & 0xff))
+            .init(
+                sides: operands.map(\.value), isEquality: self.isEquality(at: place >> 8, field: place & 0xff),
+                boundedSide: self.boundedSide(at: place >> 8, field: place & 0xff))
         }
         return flow
     }
@@ -65,6 +67,20 @@ extension Interpreter {
         var value: Value = value
         value.sources = Sources.union(value.sources ?? (cursor.canBeOnRow ? self.newSources(flow) : nil), .missing)
         return value
+    }
+
+    private func boundedSide(at position: Int, field: Int) -> Int? {
+        let instruction: Instruction = self.program[position]
+        switch instruction.opcode {
+        case .ge, .lt: return 0
+        case .le, .gt: return 1
+        case .seekGE, .seekLT, .idxGE, .idxLT, .seekLE, .seekGT, .idxLE, .idxGT:
+            guard case .relation(let index) = self.contents[instruction.p1], index > 0,
+                let key = self.relations[index].fields.dropFirst(field).first
+            else { return nil }
+            return [.seekGE, .seekLT, .idxGE, .idxLT].contains(instruction.opcode) == key.isDescending ? 1 : 0
+        default: return nil
+        }
     }
 
     private func isEquality(at position: Int, field: Int) -> Bool {

@@ -9,13 +9,6 @@ struct Amounts {
         case unclear(Source)
     }
 
-    /// The operations whose result has the unit of their operands.
-    private static let keepingUnit: Set<String> = [
-        "+", "-", "sum", "min", "max", "abs", "nullif", "first_value", "last_value", "nth_value",
-    ]
-    /// The operations whose result is not an amount in any unit.
-    private static let withoutUnit: Set<String> = ["count", "sign", "length", "like", "glob", "instr"]
-
     private let statement: TracedStatement
     private var flow: DataFlow { self.statement.flow }
     /// The units of the parameters that meet cents, but do not have a type for them.
@@ -31,15 +24,16 @@ struct Amounts {
         groups += self.flow.comparisons.map { $0.sides.flatMap(\.sortedSources) }
         groups += (self.flow.results + self.flow.calculations.flatMap(self.flow.operands(of:))).map(\.sortedSources)
         for group in groups {
-            let terms: [Source] = self.terms(of: group)
+            let terms: [Source] = self.flow.terms(of: group)
             guard let cents = self.cents(in: group) else { continue }
             // An amount beside a product says that the product is one too.
             let unit: Unit = self.unit(of: terms.filter { statement.type(of: $0) != nil }) ?? .unclear(cents)
             for term in terms where self.cents(in: [term]) == nil {
-                for index in self.inputs(of: [term]).compactMap(\.parameter) {
+                for index in self.flow.inputs(of: [term]).compactMap(\.parameter) {
                     let parameter: QueryFunction.Parameter = statement.function.parameters[index]
                     let isFactor: Bool = term.parameter == nil
-                    guard !parameter.isAnnotated, self.isNumber(parameter.type), !(isFactor && parameter.hasColumn),
+                    guard !parameter.isAnnotated, self.statement.isNumber(parameter.type),
+                        !(isFactor && parameter.hasColumn),
                         self.parameters[index] != .money
                     else { continue }
                     self.parameters[index] = isFactor || parameter.hasColumn ? .unclear(cents) : unit
@@ -69,11 +63,12 @@ struct Amounts {
             requests.append((Mistake(offset, message), isMoney))
         }
         for (index, parameter) in function.parameters.enumerated()
-        where !parameter.isAnnotated && self.isNumber(parameter.type) {
+        where !parameter.isAnnotated && self.statement.isNumber(parameter.type) {
             guard case .unclear(let cents)? = self.parameters[index] ?? fallback else { continue }
             request("param", parameter.name, parameter.type, cents, at: self.statement.offset(of: .parameter(index)))
         }
-        for (index, column) in function.columns.enumerated() where !column.isAnnotated && self.isNumber(column.type) {
+        for (index, column) in function.columns.enumerated()
+        where !column.isAnnotated && self.statement.isNumber(column.type) {
             let value: Value = self.flow.results.dropFirst(index).first ?? Value()
             guard let unit = self.unit(of: value.sortedSources) ?? fallback else { continue }
             if let type = self.typeOfVirtualColumn(column) {
@@ -104,33 +99,38 @@ struct Amounts {
         self.statement.schema.columns.firstIndex { condition($0) && self.statement.query.sql.firstName($0.name) != nil }
     }
 
-    /// Returns `true` for the types that the generator gives to computed numbers.
-    private func isNumber(_ type: ValueType) -> Bool {
-        !type.isCents
-            && [.integer, .real, .any].contains { self.statement.schema.types.type(of: $0).name == type.name }
-    }
-
     private func isMoney(_ source: Source) -> Bool { self.statement.type(of: source)?.name == SwiftType.money.name }
-
-    private func terms(of sources: [Source]) -> [Source] {
-        self.flow.leaves(of: sources) { Self.keepingUnit.contains(self.flow.operation($0)) }
-    }
-
-    private func inputs(of sources: [Source]) -> [Source] {
-        self.flow.leaves(of: sources) { !Self.withoutUnit.contains(self.flow.operation($0)) }
-    }
 
     /// Returns a column or a parameter with cents on which the values depend.
     private func cents(in sources: [Source]) -> Source? {
-        self.inputs(of: sources).first { self.statement.type(of: $0)?.isCents == true }
+        self.flow.inputs(of: sources).first { self.statement.type(of: $0)?.isCents == true }
     }
 
     /// Returns `nil` if the values do not depend on cents.
     private func unit(of sources: [Source]) -> Unit? {
         guard let cents = self.cents(in: sources) else { return nil }
-        let isSum: Bool = self.terms(of: sources).allSatisfy {
+        let isSum: Bool = self.flow.terms(of: sources).allSatisfy {
             self.isMoney($0) || $0.parameter != nil || self.flow.literal($0) != nil
         }
         return isSum && self.isMoney(cents) ? .money : .unclear(cents)
+    }
+}
+
+extension DataFlow {
+    /// The operations whose result has the unit of their operands.
+    private static let keepingUnit: Set<String> = [
+        "+", "-", "sum", "min", "max", "abs", "nullif", "first_value", "last_value", "nth_value",
+    ]
+    /// The operations whose result is not an amount in any unit.
+    private static let withoutUnit: Set<String> = ["count", "sign", "length", "like", "glob", "instr"]
+
+    /// Returns the operands that have the same unit as the values.
+    func terms(of sources: [Source]) -> [Source] {
+        self.leaves(of: sources) { Self.keepingUnit.contains(self.operation($0)) }
+    }
+
+    /// Returns the operands on which the unit of the values depends.
+    func inputs(of sources: [Source]) -> [Source] {
+        self.leaves(of: sources) { !Self.withoutUnit.contains(self.operation($0)) }
     }
 }

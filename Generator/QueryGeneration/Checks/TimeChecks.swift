@@ -35,7 +35,59 @@ struct TimeChecks {
                 }
             }
         }
-        return stores + comparisons + self.flow.calculations.compactMap(self.checkArgument)
+        var equations: [[[Source]]] = self.flow.comparisons.map { $0.sides.map(\.sortedSources) }
+        equations += self.statement.stores.map { [[.column($0.column)], $0.value.sortedSources] }
+        // The search for an equal key also has bounds, which would repeat its finding.
+        let days: [Mistake] = comparisons.isEmpty ? self.flow.comparisons.compactMap(self.checkDay) : []
+        let arguments: [Mistake] = self.flow.calculations.compactMap(self.checkArgument)
+        return stores + comparisons + days + arguments + equations.compactMap(self.checkParameters)
+    }
+
+    /// Finds `day >= datetime('now')`, which omits today. With `>` and `<=`, the time of day changes nothing.
+    private func checkDay(in comparison: DataFlow.Comparison) -> Mistake? {
+        guard let side = comparison.boundedSide, let day = self.samples.sample(of: comparison.sides[side]),
+            day.form == .day, let origin = day.origin, let time = self.samples.sample(of: comparison.sides[1 - side]),
+            time.origin == nil, let form = time.sortingForm, form != .day, form.compares(with: .day)
+        else { return nil }
+        return Mistake(
+            self.statement.offset(of: origin),
+            "a day (\(self.statement.name(of: origin))) is less than every time on that day, even midnight; "
+                + "compare it with a day, such as date('now')")
+    }
+
+    /// Finds a parameter that must be a time, but is a bare number, such as `now` in `expires + :ttl > :now`.
+    ///
+    /// If each subtracted term moves to the other side, a time on one side needs a time on the other.
+    private func checkParameters(in sides: [[Source]]) -> Mistake? {
+        var terms: [Set<Source>] = [[], []]
+        func isSum(_ source: Source) -> Bool { ["+", "-", "min", "max", "abs"].contains(self.flow.operation(source)) }
+        func add(_ sources: [Source], to side: Int) {
+            for source in sources where terms[side].insert(source).inserted && isSum(source) {
+                for (index, operand) in self.flow.operands(of: source).enumerated() {
+                    add(operand.sortedSources, to: index == 1 && self.flow.operation(source) == "-" ? 1 - side : side)
+                }
+            }
+        }
+        for side in terms.indices { add(sides[side], to: side) }
+        for (own, other) in zip(terms, terms.reversed()) {
+            guard let time = own.sorted().first(where: { self.statement.type(of: $0)?.name == "Date" }),
+                let form = self.statement.type(of: time)?.form, form.classes.isSubset(of: .number)
+            else { continue }
+            // A constant is a duration unless it has the form of the time.
+            let candidates: [Source] = other.sorted().filter {
+                !isSum($0) && (self.flow.literal($0) == nil || self.samples.sample(of: $0)?.fits(form) == true)
+            }
+            let numbers: [QueryFunction.Parameter] = candidates.compactMap(\.parameter)
+                .map { self.statement.function.parameters[$0] }.filter { self.statement.isNumber($0.type) }
+            let names: [String] = numbers.filter { !$0.isAnnotated }.map(\.name)
+            guard numbers.count == candidates.count, !names.isEmpty else { continue }
+            return Mistake(
+                self.statement.offset(of: candidates[0]),
+                "\(self.statement.name(of: time)) has the stored form \(form.rawValue), but the time in "
+                    + "\(names.joined(separator: " or ")) is a bare number; write "
+                    + "\"-- param: \(names.count == 1 ? names[0] : "NAME") Date \(form.rawValue)\"")
+        }
+        return nil
     }
 
     private func check(_ source: Source, storedIn column: Source) -> Mistake? {

@@ -68,6 +68,11 @@ struct TracedStatement {
             ?? source.parameter.map { self.function.parameters[$0].type }
     }
 
+    /// Returns `true` for the types that the generator gives to computed numbers.
+    func isNumber(_ type: ValueType) -> Bool {
+        !type.isCents && [.integer, .real, .any].contains { self.schema.types.type(of: $0).name == type.name }
+    }
+
     func name(of source: Source) -> String {
         switch source {
         case .column(let index): "\(self.schema.columns[index].table).\(self.schema.columns[index].name)"

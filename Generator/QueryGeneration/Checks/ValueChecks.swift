@@ -12,7 +12,7 @@ struct ValueChecks {
         let findings: [Mistake] =
             switch kind {
             case .form: TimeChecks(self.statement, self.scratch).findings + self.copiedForms
-            case .fraction: self.storedFractions + self.returnedFractions
+            case .fraction: self.storedFractions + self.comparedFractions + self.returnedFractions
             case .null: self.nulls
             case .enum: self.unknownCases
             case .order: self.constantOrders
@@ -58,15 +58,38 @@ struct ValueChecks {
     // MARK: Cents
 
     private var storedFractions: [Mistake] {
-        self.statement.stores.filter {
-            self.statement.schema.columns[$0.column].type.isCents && self.canHaveFraction($0.value)
-        }
-        .map { column, _ in
-            Mistake(
+        self.statement.stores.compactMap { column, value -> Mistake? in
+            guard self.statement.schema.columns[column].type.isCents else { return nil }
+            if let mistake = self.checkConstants(in: value.sortedSources, beside: .column(column)) { return mistake }
+            guard self.canHaveFraction(value) else { return nil }
+            let hasUnit: Bool = self.flow.inputs(of: value.sortedSources).contains(where: self.isCents)
+            return Mistake(
                 self.statement.offset(of: .column(column)),
                 "\(self.statement.name(of: .column(column))) contains cents, but can receive a fraction, which "
-                    + "cannot be read; write round() around the value")
+                    + "cannot be read; \(hasUnit ? "" : "convert whole units to cents, and ")"
+                    + "write round() around the value")
         }
+    }
+
+    private var comparedFractions: [Mistake] {
+        self.flow.comparisons.compactMap { comparison -> Mistake? in
+            let terms: [Source] = self.flow.terms(of: comparison.sides.flatMap(\.sortedSources))
+            return terms.first(where: self.isCents).flatMap { self.checkConstants(in: terms, beside: $0) }
+        }
+    }
+
+    private func isCents(_ source: Source) -> Bool { self.statement.type(of: source)?.isCents == true }
+
+    /// Finds a constant such as `19.99` or `'19.99'` that is an amount, and not a factor.
+    private func checkConstants(in sources: [Source], beside cents: Source) -> Mistake? {
+        let constant: String? = self.flow.terms(of: sources).compactMap(self.flow.literal).first {
+            self.scratch.literal(of: "CAST(\($0) AS REAL) <> round(\($0))") == "1"
+        }
+        guard let constant else { return nil }
+        return Mistake(
+            self.statement.offset(of: cents),
+            "\(self.statement.name(of: cents)) contains cents, but \(constant) has a fraction; "
+                + "write the amount in cents, such as 1999 for 19.99")
     }
 
     /// A column converts a REAL without a fraction to an INTEGER, but a result does not.

@@ -1,7 +1,14 @@
-/// Finds the triggers and UNIQUE indexes that disappear with a table which a migration replaces.
+/// Finds the triggers, UNIQUE indexes, and UNIQUE constraints that disappear with a table which a migration replaces.
 struct RebuildLosses {
+    private enum Kind: String {
+        case trigger
+        case index = "UNIQUE index"
+        case constraint = "UNIQUE constraint"
+    }
+
     private struct Object {
-        var isTrigger: Bool
+        var kind: Kind
+        /// SQLite keeps no name for a constraint, so it gets one such as `book(author,title)`.
         var name: String
         var table: String
         /// The columns of an index as SQL strings, without its expressions.
@@ -24,9 +31,16 @@ struct RebuildLosses {
             FROM sqlite_schema AS s WHERE type = 'trigger' OR sql LIKE 'CREATE UNIQUE INDEX%' ORDER BY name
             """
         ) {
-            self.before.append(
-                Object(isTrigger: $0.integer(0) != 0, name: $0.text(1), table: $0.text(2), columns: $0.text(3)))
+            let kind: Kind = $0.integer(0) != 0 ? .trigger : .index
+            self.before.append(Object(kind: kind, name: $0.text(1), table: $0.text(2), columns: $0.text(3)))
         }
+        try database.rows(
+            """
+            SELECT s.name || '(' || group_concat(c.name) || ')', s.name, group_concat(quote(c.name))
+            FROM sqlite_schema AS s, pragma_index_list(s.name) AS list, pragma_index_info(list.name) AS c
+            WHERE s.type = 'table' AND list.origin = 'u' GROUP BY list.name ORDER BY 1
+            """
+        ) { self.before.append(Object(kind: .constraint, name: $0.text(0), table: $0.text(1), columns: $0.text(2))) }
     }
 
     /// Call this after it has run. It can also repair an earlier loss, or confirm it with a DROP.
@@ -40,9 +54,13 @@ struct RebuildLosses {
             if sql.isSymbol(name + 1, ".") { name += 2 }
             drops["\(sql.name(token + 1) ?? "") \(sql.name(name) ?? "")".lowercased()] = token
         }
+        // Without a new table, a constraint can only have moved with a renamed column.
+        if !parts.joined().contains(where: { sql.isWord($0, "TABLE") && sql.isWord($0 - 1, in: ["CREATE", "DROP"]) }) {
+            self.before.removeAll { $0.kind == .constraint }
+        }
         self.lost += self.before.map { ($0, sql.file, sql.offset(drops["table " + $0.table.lowercased()] ?? 0)) }
         self.lost.removeAll { object, _, _ in
-            drops[(object.isTrigger ? "trigger " : "index ") + object.name.lowercased()] != nil
+            drops[(object.kind == .trigger ? "trigger " : "index ") + object.name.lowercased()] != nil
                 || !Self.isMissing(object, database)
         }
     }
@@ -51,8 +69,7 @@ struct RebuildLosses {
         for (object, file, offset) in self.lost where !self.accepted.contains(object.name.lowercased()) {
             diagnostics.warning(
                 file, offset,
-                "this migration replaces \(object.table), which loses the "
-                    + "\(object.isTrigger ? "trigger" : "UNIQUE index") "
+                "this migration replaces \(object.table), which loses the \(object.kind.rawValue) "
                     + "\(object.name); create it again, in a new migration if this one was applied; "
                     + "if this is intended, add \"dropped: \(ColumnExpansion.quoted(object.name))\" to queries.conf")
         }
@@ -70,6 +87,12 @@ struct RebuildLosses {
             OR (SELECT max(\(isOther)) FROM pragma_table_info(\(table)) WHERE pk) IS 0
             """
         let hasTrigger: String = "EXISTS (\(ofTable) AND type = 'trigger' AND name = \(name) COLLATE NOCASE)"
-        return database.literal(of: "EXISTS (\(ofTable)) AND NOT (\(object.isTrigger ? hasTrigger : hasKey))") == "1"
+        // Only its columns identify a constraint, and a migration can rename or remove them.
+        let hasColumns: String = """
+            (SELECT sum(NOT (\(isOther))) FROM pragma_table_xinfo(\(table)))
+                = json_array_length(json_array(\(object.columns)))
+            """
+        let applies: String = object.kind == .constraint ? hasColumns : "EXISTS (\(ofTable))"
+        return database.literal(of: "\(applies) AND NOT (\(object.kind == .trigger ? hasTrigger : hasKey))") == "1"
     }
 }

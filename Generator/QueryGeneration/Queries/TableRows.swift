@@ -20,6 +20,18 @@ struct TableRows {
         }
     }
 
+    /// The types that generated code needs, whichever columns it has.
+    private static let needed: [String] = [
+        "Migrations", "DqliteRecord", "DqliteCodableRecord", "DqliteHashableRecord", "String", "Int", "Codable",
+        "Hashable", "Identifiable",
+    ]
+    /// Types of Swift and Foundation that most programs use.
+    private static let common: Set<String> = [
+        "Array", "Bool", "Data", "Date", "Decimal", "Decodable", "Dictionary", "Double", "Duration", "Encodable",
+        "Equatable", "Error", "Float", "Int64", "Optional", "Range", "Result", "Sendable", "Sequence", "Set", "Task",
+        "UInt8", "URL", "UUID", "Void",
+    ]
+
     private let settings: Configuration
     private let analyzer: QueryAnalyzer
     /// The tables, by their names in lowercase.
@@ -37,6 +49,10 @@ struct TableRows {
             do throws(Mistake) {
                 guard defaults >= .fourth else { throw Mistake(setting.offset, "this setting needs \"defaults: 4\"") }
                 _ = try analyzer.schema.table(setting.table, at: setting.offset)
+                guard Self.common.contains(setting.type) else { continue }
+                diagnostics.warning(
+                    file, setting.offset,
+                    "this struct hides Swift's \(setting.type) in your whole module; choose another name")
             } catch {
                 diagnostics.error(file, error.offset, error.message)
             }
@@ -161,9 +177,7 @@ struct TableRows {
     }
 
     private mutating func use(_ row: Row, by function: QueryFunction, at offset: Int) throws(Mistake) {
-        let needed: [String] =
-            ["Migrations", "DqliteRecord", "DqliteCodableRecord", "DqliteHashableRecord"] + function.typeNames
-            + self.settings.columns.map(\.type.name)
+        let needed: [String] = Self.needed + function.typeNames + self.settings.columns.map(\.type.name)
         guard self.used[row.type]?.table.name ?? row.table.name == row.table.name, !self.otherTypes.contains(row.type),
             !needed.contains(row.type)
         else { throw Self.conflict(row, at: offset) }
