@@ -193,4 +193,16 @@ struct EngineSessionStateTests {
                     == [[.integer(Int64(13 + number)), .integer(1), .integer(3)]])
         }
     }
+
+    @Test func reindexFindsTheIndexOfAnotherSession() throws {
+        let engine = try TestEngine()
+        let (first, second) = (try engine.session(), try engine.session())
+        try first.exec("CREATE TABLE t (a)")
+        try first.exec("REINDEX")
+        // With this setting, SQLite omits the row from the index.
+        try second.exec("CREATE INDEX i ON t (a) WHERE a LIKE 'a%'; PRAGMA case_sensitive_like = ON")
+        try second.exec("INSERT INTO t VALUES ('Ada')")
+        try first.exec("REINDEX")
+        #expect(try first.query("PRAGMA integrity_check").rows == [[.text("ok")]])
+    }
 }

@@ -15,7 +15,7 @@ internal import DqliteWire
 final class Statement {
     /// Properties that the engine must know before the first step.
     struct Traits: OptionSet {
-        let rawValue: UInt16
+        let rawValue: UInt32
         /// The statement changes or locks the database, so it needs the write lock unless it changes only TEMP objects.
         static let writes = Traits(rawValue: 1)
         /// The statement is a PRAGMA. Some take effect while they are compiled, so PRAGMAs must be compiled each time.
@@ -50,9 +50,11 @@ final class Statement {
         static let changesStatistics = Traits(rawValue: 16384)
         /// The statement stands for `PRAGMA defer_reindex`.
         static let defersReindex = Traits(rawValue: 32768)
+        /// A REINDEX, which SQLite does not compile again if it has found no index.
+        static let isReindex: Traits = Traits(rawValue: 65536)
 
         /// A statement with one of these is never cached.
-        static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes]
+        static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes, .isReindex]
     }
 
     let handle: OpaquePointer
@@ -289,7 +291,7 @@ final class Statement {
         }
         var traits: Traits = sqlite3_stmt_readonly(handle) == 0 ? .writes : []
         // SQLite reports REINDEX as read-only if there are no indexes, but may recompile it after an index was created.
-        if SQLText.begins(text, with: "REINDEX") { traits.insert(.writes) }
+        if SQLText.begins(text, with: "REINDEX") { traits.formUnion([.writes, .isReindex]) }
         if SQLText.begins(text, with: "VACUUM") { traits.insert(.isVacuum) }
         if Self.definitionKeywords.contains(where: { SQLText.begins(text, with: $0) }) { traits.insert(.isDefinition) }
         if findings.changesTemporary, !findings.changesDatabase { traits.insert(.isTemporary) }

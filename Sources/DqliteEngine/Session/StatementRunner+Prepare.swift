@@ -107,7 +107,9 @@ extension StatementRunner {
             }
         }
         do {
-            if SQLText.begins(UnsafeRawBufferPointer(rebasing: sql[start...]), with: "PRAGMA") {
+            // A REINDEX that finds no index in an old schema does nothing, so SQLite never notices the new one.
+            let text = UnsafeRawBufferPointer(rebasing: sql[start...])
+            if SQLText.begins(text, with: "PRAGMA") || SQLText.begins(text, with: "REINDEX") {
                 connection.refreshSchema()
             }
             connection.authorizer.hasOwnState = self.overlay?.hasOwnState ?? false
