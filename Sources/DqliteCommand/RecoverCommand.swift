@@ -45,10 +45,9 @@ struct RecoverCommand: AsyncParsableCommand {
         }
         let server = try await node.recover()
         print("Node \(server.id) in \(self.dataDir) is now the only member of a new cluster.")
-        print("Move the data directories of the other nodes aside, and keep them until you have checked the data.")
-        print("Start the other nodes with empty data directories and --join \(server.address), or with --members.")
-        print(
-            "If this directory is a copy, leave the original cluster as it is, and use the copy's new address instead.")
+        print("Unless this is a clone, move the other nodes' data directories aside until you have checked the data.")
+        // The recorded address may be that of the original, whose cluster the other nodes must not join.
+        print("Start the other nodes with empty data directories, and with --members or --join for the new cluster.")
     }
 }
 

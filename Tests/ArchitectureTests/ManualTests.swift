@@ -55,7 +55,9 @@ import Testing
                 for name in line.matches(of: /(?:"([A-Z][\w ]+)" in )?(docs\/[\w-]+\.md)/) {
                     try #require(pages.contains(String(name.2)), "\(file) names \(name.2)")
                     guard let heading = name.1 else { continue }
-                    #expect(try Self.prose(of: String(name.2)).contains("## " + heading), "\(file) names \(name.0)")
+                    #expect(
+                        try Self.prose(of: String(name.2)).contains { $0.hasSuffix("## " + heading) },
+                        "\(file) names \(name.0)")
                 }
             }
         }

@@ -20,6 +20,10 @@ extension DataDirectory {
             case BackupFolder.list, "incomplete.txt":
                 content = #"a backup; create a data directory from it with "dqlite import --all""#
             case "raft.db", "PG_VERSION": content = "the data of another program; use an empty directory"
+            case _ where name.hasSuffix(".db.writing"):
+                content = "an unfinished restore; repeat it, and import its files"
+            case _ where name.prefixMatch(of: /history-[0-9]+-/) != nil:
+                content = #"a continuous backup; see "A whole cluster" in docs/backups.md"#
             default: continue
             }
             throw DqliteNodeError(.dataDirectory, "\(path) has the file \(name), so it contains \(content)")

@@ -226,6 +226,7 @@ public final class DqliteNode: Service {
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
                 await self.shutDown(socket, connections)
+                member.backup.status.change { $0.isEnding = true }
                 if member.state.current.failure == nil { await member.backup.status.storeChanges(within: .seconds(5)) }
             }
             await Self.end(member)

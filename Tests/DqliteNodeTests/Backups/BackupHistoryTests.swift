@@ -2,6 +2,7 @@ import DqliteClient
 import DqliteProtocol
 import DqliteTesting
 import Foundation
+import NIOCore
 import Synchronization
 import TestSupport
 import TestTraits
@@ -151,6 +152,34 @@ import Testing
                 #expect(try await self.values(in: path + "/a", self.history(of: copy)).last == 105)
             }
             #expect(try await self.values(in: path + "/a", self.history(of: original)).last == 3)
+        }
+    }
+
+    /// Starts a copy of a running node, which cannot reach that node.
+    private func startLiveCopy(_ copy: Node, of original: Node, at location: String) async throws {
+        try copy.copyData(of: original)
+        try await copy.restart { $0.dial = { _, loop in loop.makeFailedFuture(CancellationError()) } }
+        try await self.start(copy, at: location, retention: .seconds(1))
+    }
+
+    @Test func cloneWithAShortRetentionExpiresNoMomentOfItsOriginal() async throws {
+        try await self.withNodes { original, copy, path in
+            try await self.write(1...3, on: original)
+            try await self.startLiveCopy(copy, of: original, at: path + "/a")
+            try await self.write(101...125, on: copy)
+            #expect(try await self.allValues(in: path + "/a") == [Array(0...3) + Array(101...125), [3]])
+        }
+    }
+
+    @Test func singleLateWriteOfTheOriginalIsAFork() async throws {
+        try await self.withNodes { original, copy, path in
+            try await self.merge(path + "/a", into: path + "/b")
+            try await self.startLiveCopy(copy, of: original, at: path + "/b")
+            try await self.write(101...101, on: copy)
+            try await self.write(1...1, on: original)
+            await original.stop()
+            try await self.merge(path + "/b", into: path + "/a")
+            #expect(try await self.allValues(in: path + "/a") == [[0, 1], [0, 101]])
         }
     }
 

@@ -115,7 +115,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [("metadata1", "C dqlite"), ("databases.txt", "dqlite import --all"), ("shop.db", "")])
+    @Test(arguments: [
+        ("metadata1", "C dqlite"), ("databases.txt", "dqlite import --all"), ("history-1-a", "continuous"),
+        ("shop.db", ""),
+    ])
     func newNodeNoticesOtherData(file: String, advice: String) async throws {
         try await self.cluster.withMembers(1, running: 0) { nodes in
             let path = nodes[0].configuration.dataDirectory

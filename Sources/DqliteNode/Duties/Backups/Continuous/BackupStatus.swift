@@ -17,6 +17,8 @@ struct BackupStatus: Equatable, Sendable {
     /// Counts the requests for an early round, and those that are done.
     var requested = 0
     var served = 0
+    /// Whether the node is about to exit.
+    var isEnding: Bool = false
 
     func mayLackChanges(of engine: Engine) -> Bool { self.storedIndex.map { $0 < engine.newestChange } ?? true }
 }

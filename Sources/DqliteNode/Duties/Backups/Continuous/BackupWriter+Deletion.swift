@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
 import Logging
+import Synchronization
 
 /// Deletes what neither a retained moment nor the newest restorable state of a database needs (rule 66).
 extension BackupWriter {
@@ -41,11 +42,18 @@ extension BackupWriter {
                 (nextReview, sample) = (.now + interval * 6, (round, .now))
                 let found = try await self.review()
                 self.keeper.note(nil, in: .listing)
-                guard let (history, newest) = found else { continue }
+                guard let (history, newest, wasLeft) = found else { continue }
                 // S3 lists 1,000 names at once, so reviews cost at most one request in each interval.
                 let pages = (history.objects.rounds.count + history.objects.bases.count) / 1000
-                nextReview = max(nextReview, .now + min(interval * pages, .seconds(3600)))
+                let cycle = max(interval * 6, min(interval * pages, .seconds(3600)))
+                nextReview = .now + cycle
                 guard deletes else { continue }
+                // This may be a clone with a shorter retention. Its original needs time to show itself.
+                let isEarly = .now - self.beginning.time < cycle * 2 && !isStuck
+                if self.shared.withLock({ $0.isInherited }), wasLeft || isEarly {
+                    (lastDeletion, pause) = (.now, cycle)
+                    continue
+                }
                 activity = .deletion
                 let sweeps = isStuck && .now >= nextSweep
                 let isDone = try await self.deleteOldObjects(

@@ -42,7 +42,7 @@ extension BackupWriter {
             }
             let newest = Newest(round: round, databases: content?.databases ?? [])
             try await self.findLosses(of: newest, in: history)
-            self.shared.withLock { $0.names = History(label: history.label) }
+            self.shared.withLock { ($0.names, $0.isInherited) = (History(label: history.label), true) }
             self.newest.change { $0 = newest }
             return self.keeper.status.change { $0.storedTime = round.time }
         }
@@ -50,10 +50,11 @@ extension BackupWriter {
 
     /// Lists the storage, reports other histories, and lets missing objects be stored again.
     ///
-    /// - Returns: The writer's history, and its newest round before the listing. `nil` if it has stored nothing.
+    /// - Returns: The writer's history, its newest round before the listing, and whether a copy of the cluster may
+    ///   have left that history for a newer one. `nil` if the writer has stored nothing.
     /// - Throws: A ``Conflict`` if a copy of the cluster writes to that history too.
     @discardableResult
-    func review() async throws -> (history: History, newest: Newest)? {
+    func review() async throws -> (history: History, newest: Newest, wasLeft: Bool)? {
         let newest = self.newest.current
         let (histories, names) = (try await self.histories(), self.names)
         self.report(others: histories)
@@ -67,7 +68,16 @@ extension BackupWriter {
             try await blocking { try self.checkIsPast(last, content, in: history, needsProof: false) }
         }
         try await self.findLosses(of: newest, in: history)
-        return (history, newest)
+        let wasLeft = history.rounds.first.map { first in
+            histories.contains { $0.label != history.label && $0.rounds[$0.rounds.count - 1].time > first.time }
+        }
+        return (history, newest, wasLeft ?? false)
+    }
+
+    /// Reviews the storage if that is possible now. Throws only a ``Conflict``.
+    func lookForCopy() async throws {
+        guard self.isLeader else { return }
+        do { try await self.review() } catch { if error is Conflict { throw error } }
     }
 
     /// Begins another history. Neither copy of a cluster knows which one matters, so both need a backup.

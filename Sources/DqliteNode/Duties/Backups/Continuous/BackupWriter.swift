@@ -20,6 +20,8 @@ final class BackupWriter: Sendable {
     struct Shared {
         /// Knows only how to name objects.
         var names: History
+        /// Whether an earlier leader has begun the history.
+        var isInherited: Bool = false
         /// The number of the last round that this writer has begun to store, or zero.
         var attempted: UInt64 = 0
         /// A round that was the newest one, and is missing from the storage.
@@ -52,13 +54,15 @@ final class BackupWriter: Sendable {
     let term: Term
     let newest = Watchers<Newest?>(nil)
     let shared: Mutex<Shared>
-    /// When the leadership has begun, and the index and the digests of the databases then.
-    private let beginning: (time: ContinuousClock.Instant, index: LogIndex, digests: [DatabaseKey: UInt64]?)
+    /// When the leadership has begun, the first entry of its term, and the digests of the databases then.
+    let beginning: (time: ContinuousClock.Instant, index: LogIndex, digests: [DatabaseKey: UInt64]?)
 
     init(_ keeper: BackupKeeper, _ engine: Engine, _ storage: any DqliteBackupStorage, cluster: ClusterID, term: Term) {
         (self.keeper, self.engine, self.storage, self.cluster, self.term) = (keeper, engine, storage, cluster, term)
         self.shared = Mutex(Shared(cluster))
-        self.beginning = (.now, engine.currentIndex, engine.digests(at: engine.currentIndex))
+        var first = engine.currentIndex
+        while first > .zero, keeper.data.log.term(of: first.previous) == term { first = first.previous }
+        self.beginning = (.now, first, engine.digests(at: engine.currentIndex))
     }
 
     var settings: DqliteNodeConfiguration.ContinuousBackup { self.keeper.settings }
@@ -147,6 +151,7 @@ final class BackupWriter: Sendable {
         while true {
             let (start, request) = (ContinuousClock.now, self.keeper.status.current.requested)
             try await self.persist(.rounds) { look = try await self.storeRound(after: look) }
+            if self.keeper.status.current.isEnding { try await self.lookForCopy() }
             self.keeper.status.change { $0.served = request }
             // Frequent rounds are small enough for the memory.
             let rest = max(.zero, start + self.settings.interval / (look.lackedDisk ? 10 : 1) - .now)
@@ -182,10 +187,8 @@ final class BackupWriter: Sendable {
                 databases: outcome.databases, nextBase: BackupLink(term: round.term, number: shared.nextBase),
                 entryChecksum: try await blocking { self.checksum(at: outcome.index) })
             if last?.term != round.term { content.termStart = self.beginning.index.rawValue }
-            if shared.attempted == 0, !look.isFirst, self.isLeader {
-                // A copy of this node may have taken over from the same round, and may have had a change first.
-                do { try await self.review() } catch { if error is Conflict { throw error } }
-            }
+            // A copy of this node may have taken over from the same round, and may have had a change first.
+            if shared.attempted == 0, !look.isFirst { try await self.lookForCopy() }
             self.shared.withLock { $0.attempted = round.number }
             if let last, outcome.databases.map(\.digest) != previous.map(\.digest) {
                 let earlier = look.start.map { round.time.milliseconds - Int64((.now - $0).wholeMilliseconds) }

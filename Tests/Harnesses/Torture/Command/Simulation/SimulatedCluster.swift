@@ -270,7 +270,9 @@ actor SimulatedCluster {
             self.noteLimitOfRepairs(in: line)
             // Nothing else deletes or damages its objects, and no directory is put back.
             if !self.hasMovedBackup,
-                ["does not continue a history", "databases again"].contains(where: { strstr(String(line), $0) != nil })
+                ["does not continue a history", "databases again"].contains(where: { (text: String) in
+                    strstr(String(line), text) != nil
+                })
             {
                 self.report(.alarm, "node \(number) distrusts the backup: \(line)")
             }
