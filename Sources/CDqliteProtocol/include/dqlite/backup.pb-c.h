@@ -66,7 +66,7 @@ struct  Dqlite__BackupObject
    */
   uint32_t list_checksum;
   /*
-   * For the first round of a term: an early log index of that term, or zero. A round of a lower term that has reached
+   * For the first round of a term: the first log index of that term, or zero. A round of a lower term that has reached
    * this index is from a copy of the cluster.
    */
   uint64_t term_start;
@@ -152,7 +152,7 @@ struct  Dqlite__BackupEntry
    */
   uint64_t changes_since_ms;
   /*
-   * Number of pages in these rounds.
+   * Number of pages in these rounds. For a small database, long lists of databases count as pages too.
    */
   uint64_t changed_pages;
   /*

@@ -27,7 +27,7 @@ public import DqliteWire
     public var changesSince: UInt64
     /// Time of that round, in milliseconds since 1970.
     public var changesSinceMilliseconds: UInt64
-    /// Number of pages in these rounds.
+    /// Number of pages in these rounds. For a small database, long lists of databases count as pages too.
     public var changedPages: UInt64
     /// If the database cannot be restored until a base is stored: the number of the first round for which this holds.
     public var incompleteSince: UInt64

@@ -23,7 +23,7 @@ public import DqliteWire
     /// The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other
     /// databases.
     public var listChecksum: UInt32 = 0
-    /// For the first round of a term: an early log index of that term, or zero. A round of a lower term that has
+    /// For the first round of a term: the first log index of that term, or zero. A round of a lower term that has
     /// reached this index is from a copy of the cluster.
     public var termStart: UInt64 = 0
 

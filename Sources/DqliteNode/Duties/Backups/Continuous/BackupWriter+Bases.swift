@@ -21,16 +21,23 @@ extension BackupWriter {
     private func storeBases() async throws -> Bool {
         var tried: Set<DatabaseKey> = []
         var hasFailed = false
+        var due: (entries: [BackupEntry], round: History.Round?) = ([], nil)
         while true {
             // A base leaves this list only after the round that names it has become the newest one.
             let waiting = self.shared.withLock { $0.bases }
             guard let newest = self.newest.current else { break }
-            let due = newest.databases.filter { entry in
-                let key = DatabaseKey(entry.name)
-                return self.needsBase(entry, in: newest.round) && !tried.contains(key)
-                    && waiting[key]?.fits(entry) != true
+            if due.round != newest.round {
+                let entries = newest.databases.reversed().filter { entry in
+                    let key = DatabaseKey(entry.name)
+                    return self.needsBase(entry, in: newest.round) && !tried.contains(key)
+                        && waiting[key]?.fits(entry) != true
+                }
+                due = (
+                    entries.filter { $0.incompleteSince == 0 } + entries.filter { $0.incompleteSince != 0 },
+                    newest.round
+                )
             }
-            guard let entry = due.first(where: { $0.incompleteSince != 0 }) ?? due.first else { break }
+            guard let entry = due.entries.popLast() else { break }
             let key = DatabaseKey(entry.name)
             tried.insert(key)
             let id = History.ID(term: self.term.rawValue, number: self.shared.withLock { $0.nextBase })

@@ -27,8 +27,10 @@ struct RoundBuilder: Sendable {
     }
 
     /// A small database is stored whole again when its rounds have so many times its pages. That bounds the work of a
-    /// restore, and adds at most a seventh to the stored pages.
+    /// restore, and adds at most a seventh to the stored pages and lists.
     private static let longestChain: UInt64 = 8
+    /// The usual size of a database in the list of a round, in bytes.
+    private static let entrySize: Int = 64
 
     let engine: Engine
     let sizes: DqliteNodeConfiguration.ContinuousBackup.Sizes
@@ -43,7 +45,9 @@ struct RoundBuilder: Sendable {
     func build(_ interruption: PlainDatabase.Interruption) throws -> Outcome {
         var outcome = Outcome(index: self.engine.currentIndex, databases: [])
         let previous = self.previous.byKey
-        let keys = Set(try self.engine.databaseNames().map { DatabaseKey($0) }).union(self.engine.damage.keys)
+        let damage = self.engine.damage
+        // Sorting is quick, because the names are already in order.
+        let keys = try self.engine.databaseNames().map { DatabaseKey($0) }.filter { damage[$0] == nil } + damage.keys
         for key in keys.sorted() {
             if interruption.isRequested { throw CancellationError() }
             var old = previous[key].map(\.withoutPages)
@@ -98,12 +102,19 @@ struct RoundBuilder: Sendable {
         guard entry.storedPages > 0 else { return entry }
         entry.earlierChanges = entry.changes
         entry.changes = BackupLink(self.id, index: entry.index)
-        entry.changedPages += UInt64(entry.storedPages)
+        entry.changedPages += UInt64(entry.storedPages) + self.costOfList(for: snapshot)
         if entry.changesSince == 0 {
             entry.changesSince = self.id.number
             entry.changesSinceMilliseconds = UInt64(max(0, DqliteBackupTime.now.milliseconds))
         }
         return entry
+    }
+
+    /// Returns the pages for which a round's list counts, because a restore reads the list of each round in a chain.
+    /// The limit keeps a small database among thousands from being stored whole at each change.
+    private func costOfList(for snapshot: PageSnapshot) -> UInt64 {
+        guard snapshot.pageCount <= self.sizes.smallDatabase else { return 0 }
+        return UInt64(min(self.previous.count * Self.entrySize / StoredObject.pageSize, Int(snapshot.pageCount) / 4))
     }
 
     /// Returns `true` if the round stores these pages. Otherwise, the database begins again.
