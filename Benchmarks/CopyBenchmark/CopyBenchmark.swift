@@ -7,7 +7,8 @@ import ServiceLifecycle
 /// A copy of an application, which `Benchmarks/GoDriver` starts as one of three nodes. Variables configure it.
 ///
 /// Each line of its input has a workload, a database, a number of tasks, and a number of seconds. It responds with the
-/// operations per second, and with its CPU time for each operation in microseconds.
+/// operations per second, and with its CPU time for each operation in microseconds. See ``Tenants`` for its own
+/// workloads.
 @main
 struct CopyBenchmark {
     private struct Failure: Error { var line: String }
@@ -35,6 +36,13 @@ struct CopyBenchmark {
         let words = line.split(separator: " ").map(String.init)
         guard words.count == 4, let tasks = Int(words[2]), let seconds = Double(words[3]) else {
             throw Failure(line: line)
+        }
+        if let tenants = Tenants(workload: words[0], numbers: words[1], in: main) {
+            let count =
+                try await tenants.creates
+                ? tenants.create(tasks: tasks)
+                : self.count(tenants.writeToAny, tasks: tasks, on: nil, for: .seconds(seconds))
+            return try FileHandle.standardOutput.write(contentsOf: Data("\(count) 0\n".utf8))
         }
         let database = try await main.database(named: words[1])
         let operation: @Sendable () async throws -> Void =

@@ -17,18 +17,21 @@ import (
 	"github.com/canonical/go-dqlite/driver"
 )
 
-// The copies are two nodes with early responses, and a third one inside Benchmarks/CopyBenchmark.
+// The copies are three instances of Benchmarks/CopyBenchmark, with early responses.
 type copies struct {
 	cluster
 	store     client.NodeStore
 	addresses []string
-	commands  io.Writer
-	responses *bufio.Reader
+	commands  [3]io.Writer
+	responses [3]*bufio.Reader
+	// Further settings for all nodes.
+	variables []string
 }
 
+// The instance that runs a workload alone.
 const embedded = 2
 
-func (c *copies) start(ctx context.Context, dqlite, copy, folder string, roundTrip time.Duration) (err error) {
+func (c *copies) start(ctx context.Context, copy, folder string, roundTrip time.Duration) (err error) {
 	c.name, c.source, c.store = "copies"+roundTrip.String(), "benchmark.db", client.NewInmemNodeStore()
 	if c.log, err = os.Create(filepath.Join(folder, "copies.log")); err != nil {
 		return err
@@ -43,19 +46,13 @@ func (c *copies) start(ctx context.Context, dqlite, copy, folder string, roundTr
 		}
 		c.addresses = append(c.addresses, members[index].Address)
 	}
+	c.program = copy
 	for index, address := range own {
-		node := exec.CommandContext(ctx, dqlite, "node")
-		if index == embedded {
-			node = exec.CommandContext(ctx, copy)
-			c.commands, _ = node.StdinPipe()
-			output, _ := node.StdoutPipe()
-			c.responses = bufio.NewReader(output)
-		}
-		node.Stderr = c.log
-		node.Env = append(os.Environ(), "DQLITE_ADDRESS="+address, "DQLITE_ADVERTISE="+c.addresses[index],
+		variables := append(os.Environ(), "DQLITE_ADDRESS="+address, "DQLITE_ADVERTISE="+c.addresses[index],
 			"DQLITE_MEMBERS="+strings.Join(c.addresses, ","), "DQLITE_EARLY_RESPONSES=yes",
 			fmt.Sprintf("DQLITE_DATA=%s/copy%d", folder, index))
-		if err := node.Start(); err != nil {
+		node, err := c.launch(ctx, index, append(variables, c.variables...))
+		if err != nil {
 			return err
 		}
 		c.nodes = append(c.nodes, node)
@@ -69,6 +66,14 @@ func (c *copies) start(ctx context.Context, dqlite, copy, folder string, roundTr
 	}
 	sql.Register(c.name, opener)
 	return c.makeLeader(ctx, 0)
+}
+
+func (c *copies) launch(ctx context.Context, index int, variables []string) (*exec.Cmd, error) {
+	node := exec.CommandContext(ctx, c.program)
+	c.commands[index], _ = node.StdinPipe()
+	output, _ := node.StdoutPipe()
+	c.responses[index], node.Stderr, node.Env = bufio.NewReader(output), c.log, variables
+	return node, node.Start()
 }
 
 func (c *copies) makeLeader(ctx context.Context, index int) error {
@@ -99,11 +104,28 @@ func (c *copies) makeLeader(ctx context.Context, index int) error {
 
 // inSwift lets the third copy run a workload. It returns the rate, and its own µs of CPU time for each operation.
 func (c *copies) inSwift(work, database string, tasks int, length time.Duration) (rate, cpu float64, err error) {
-	if _, err := fmt.Fprintln(c.commands, work, database, tasks, length.Seconds()); err != nil {
+	if _, err := fmt.Fprintln(c.commands[embedded], work, database, tasks, length.Seconds()); err != nil {
 		return 0, 0, err
 	}
-	_, err = fmt.Fscanln(c.responses, &rate, &cpu)
+	_, err = fmt.Fscanln(c.responses[embedded], &rate, &cpu)
 	return rate, cpu, err
+}
+
+// onAll lets all instances run a workload at once, each with five tasks. It returns the sum of their results.
+func (c *copies) onAll(work string, database func(index int) string, length time.Duration) (sum float64, err error) {
+	for index, commands := range c.commands {
+		if _, err := fmt.Fprintln(commands, work, database(index), 5, length.Seconds()); err != nil {
+			return 0, err
+		}
+	}
+	for _, responses := range c.responses {
+		var result, cpu float64
+		if _, err := fmt.Fscanln(responses, &result, &cpu); err != nil {
+			return 0, err
+		}
+		sum += result
+	}
+	return sum, nil
 }
 
 // eventually repeats an attempt until it succeeds, for at most a minute.

@@ -28,6 +28,7 @@ var (
 	seconds = flag.Float64("seconds", 0.7, "length of a round")
 	quick   = flag.Bool("quick", false, "run one short round, to check that the benchmark works")
 
+	tenantCount  = flag.Int("tenants", 0, "measure a cluster that grows to this number of databases, at least 2000")
 	usesPostgres = flag.Bool("postgres", false, "compare with PostgreSQL in: "+strings.Join(versusNames, ", "))
 )
 
@@ -61,7 +62,10 @@ func run() error {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	if *usesPostgres {
-		return compareWithPostgres(ctx, os.Args[1], os.Args[2], folder)
+		return compareWithPostgres(ctx, os.Args[2], folder)
+	}
+	if *tenantCount > 0 {
+		return measureTenants(ctx, os.Args[1], os.Args[2], folder)
 	}
 	selected, err := selectWorkloads(*only)
 	if err != nil {

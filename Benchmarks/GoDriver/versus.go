@@ -28,7 +28,7 @@ func isSelected(name string) bool {
 	return *only == "" || strings.Contains(","+*only+",", ","+name+",")
 }
 
-func compareWithPostgres(ctx context.Context, dqlite, copy, folder string) error {
+func compareWithPostgres(ctx context.Context, copy, folder string) error {
 	for _, name := range strings.FieldsFunc(*only, func(letter rune) bool { return letter == ',' }) {
 		if !strings.Contains(","+strings.Join(versusNames, ",")+",", ","+name+",") {
 			return fmt.Errorf("invalid workload %q; choose from %s", name, strings.Join(versusNames, ", "))
@@ -37,21 +37,22 @@ func compareWithPostgres(ctx context.Context, dqlite, copy, folder string) error
 	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
 	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
 	if *only != "distant" {
-		if err := withBoth(ctx, dqlite, copy, folder, 0, (*versus).nearby); err != nil {
+		if err := withBoth(ctx, copy, folder, 0, (*versus).nearby); err != nil {
 			return err
 		}
 	}
 	if !isSelected("distant") {
 		return nil
 	}
-	return withBoth(ctx, dqlite, copy, folder, time.Millisecond, func(v *versus) {
+	return withBoth(ctx, copy, folder, time.Millisecond, func(v *versus) {
+		v.onAll("Closures on all three instances / pgbench, round trips of 1 ms")
 		v.inSwift("Batch from a follower's copy / pgbench, round trips of 1 ms", "batch", 0)
 		v.inSwift("Optimistic transaction on a follower's copy / pgbench, round trips of 1 ms", "optimistic", 0)
 		v.compare("The same / the batch", 16, v.swiftSide("optimistic", 16), v.swiftSide("batch", 16))
 	})
 }
 
-func withBoth(ctx context.Context, dqlite, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
+func withBoth(ctx context.Context, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
 	v, folder := &versus{ctx: ctx, length: time.Duration(*seconds * 1e9)}, filepath.Join(parent, roundTrip.String())
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		return err
@@ -59,7 +60,7 @@ func withBoth(ctx context.Context, dqlite, copy, parent string, roundTrip time.D
 	defer os.RemoveAll(folder)
 	defer v.ours.stop()
 	defer v.theirs.stop()
-	v.do(func() error { return v.ours.start(ctx, dqlite, copy, folder, roundTrip) })
+	v.do(func() error { return v.ours.start(ctx, copy, folder, roundTrip) })
 	v.do(func() error { return v.theirs.start(ctx, folder, roundTrip) })
 	v.do(func() error {
 		_, err := v.theirs.run(ctx, "pgbench", append(v.theirs.options, "-i", "-s", "10", "postgres")...)
@@ -79,6 +80,7 @@ func (v *versus) nearby() {
 	if isSelected("closures") {
 		v.inSwift("Closure on the leader's copy / pgbench", "closure", embedded)
 		v.inSwift("The same without shared commits", "waiting-closure", embedded)
+		v.onAll("Closures on all three instances / pgbench")
 	}
 	if isSelected("batches") {
 		v.inSwift("Batch from a follower's copy / pgbench", "batch", 0)
@@ -129,6 +131,12 @@ func (v *versus) compareSchemas() {
 func (v *versus) inSwift(title, work string, leader int) {
 	v.do(func() error { return v.ours.makeLeader(v.ctx, leader) })
 	v.compare(title, 16, v.swiftSide(work, 16), func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+}
+
+func (v *versus) onAll(title string) {
+	v.compare(title, 15, func() (float64, error) {
+		return v.ours.onAll("closure", func(int) string { return v.ours.source }, v.length)
+	}, func() (float64, error) { return v.theirs.pgbench(v.ctx, 15, v.length) })
 }
 
 func (v *versus) inGo(title string, work workload, count int) {
