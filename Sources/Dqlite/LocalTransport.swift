@@ -219,7 +219,11 @@ final class LocalTransport: LinkTransport {
             let former = sessions.slots[slot]
             let sink = try sessions.slots.sink(for: job.envelope, in: slot, make: self.makeSink)
             guard case .stateless = slot else { return sink }
-            if let former, former !== sink { sessions.readers = sessions.readers.filter { $1 !== former.session } }
+            if let former, former !== sink {
+                for name in ["", former.session.database] where sessions.readers[name] === former.session {
+                    sessions.readers[name] = nil
+                }
+            }
             sessions.readers[job.envelope.header.database] = sink.session
             return sink
         }

@@ -65,6 +65,7 @@ extension Engine {
             let database = try self.state.withLock { state throws(EngineError) in
                 let database = try self.database(named: name, isNeeded: true, &state)
                 state.applying = database
+                database.noteUse()
                 return database
             }
             if database.state.withLock({ $0.unapplied != nil }) { return database.retryUnapplied() }
@@ -84,7 +85,9 @@ extension Engine {
     /// Frees memory and file descriptors that other databases hold. A file can be closed only after its checkpoint.
     private func freeResources(for obstacle: Obstacle) {
         guard [FailureCode.outOfMemory, FailureCode.cannotOpen].contains(obstacle.error.code) else { return }
-        self.state.withLock { Self.closeIdleDatabases(&$0, limit: 0) }
+        self.state.withLock { state in
+            for key in state.databases.keys.sorted() { _ = Self.closeIfComplete(key, &state) }
+        }
         for database in self.openDatabases where database.state.withLock({ $0.checkpoint.oldestUnsaved != nil }) {
             database.forceCheckpoint()
         }

@@ -7,13 +7,13 @@ extension Engine {
     ///
     /// - Parameter retired: Receives the sessions. Close them after releasing the lock of the state.
     static func retireSessions(below limit: Int, _ state: inout State, into retired: inout [EngineSession]) -> Int {
-        let sessions = state.sessionsByDatabase
-        let used = state.databases.values.map { (open: $0, sessions: sessions[ObjectIdentifier($0.database)] ?? []) }
-            .filter { $0.open.sessions > $0.sessions.count(where: \.isLeaving) }
-            .sorted { $0.open.lastUse < $1.open.lastUse }
+        let used = state.databases.values.filter {
+            $0.sessions > state.sessions(of: $0.database).count(where: \.isLeaving)
+        }
+        .sorted { $0.lastUse < $1.lastUse }
         var count = used.count
-        for (open, sessions) in used where count >= limit {
-            if self.retire(sessions, of: open, into: &retired) { count -= 1 }
+        for open in used where count >= limit {
+            if self.retire(open, in: state, into: &retired) { count -= 1 }
         }
         return count
     }
@@ -23,18 +23,13 @@ extension Engine {
         var retired: [EngineSession] = []
         defer { for session in retired { session.close {} } }
         return self.state.withLock { state in
-            let sessions = state.sessionsByDatabase
-            return state.databases.compactMap { key, open in
-                let own = sessions[ObjectIdentifier(open.database)] ?? []
-                return open.database.isEmpty && Self.retire(own, of: open, into: &retired) ? key : nil
-            }
+            state.databases.compactMap { $1.database.isEmpty && Self.retire($1, in: state, into: &retired) ? $0 : nil }
         }
     }
 
     /// Retires all sessions of a database and returns `true`, unless one of them or a copy is using the database.
-    private static func retire(
-        _ sessions: [EngineSession], of open: OpenDatabase, into retired: inout [EngineSession]
-    ) -> Bool {
+    static func retire(_ open: OpenDatabase, in state: State, into retired: inout [EngineSession]) -> Bool {
+        let sessions = state.sessions(of: open.database)
         guard sessions.count == open.sessions, sessions.allSatisfy({ $0.isLeaving || $0.isDispensable }) else {
             return false
         }
@@ -47,7 +42,7 @@ extension Engine {
 }
 
 extension Engine.State {
-    fileprivate var sessionsByDatabase: [ObjectIdentifier: [EngineSession]] {
-        Dictionary(grouping: self.sessions.values) { ObjectIdentifier($0.database) }
+    fileprivate func sessions(of database: Database) -> [EngineSession] {
+        database.state.withLock { $0.sessions.keys.sorted() }.compactMap { self.sessions[$0] }
     }
 }

@@ -6,12 +6,15 @@ extension Engine {
     package func databaseNames() throws(EngineError) -> [String] {
         try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
-            return state.keys.filter { key in
-                guard let database = state.databases[key]?.database else {
-                    return state.checkpoints[key]?.needsFile == true
-                }
-                return !database.isEmpty
-            }.sorted().map(\.name)
+            return state.keys.filter(state.hasContent)
+        }.sorted().map(\.name)
+    }
+
+    /// Returns `true` if ``databaseNames()`` has this name.
+    package func hasDatabase(_ name: String) throws(EngineError) -> Bool {
+        try self.state.withLock { state throws(EngineError) in
+            try Self.checkOpen(state)
+            return state.hasContent(DatabaseKey(name))
         }
     }
 
@@ -25,6 +28,12 @@ extension Engine {
             state.databases[key]?.database.definitions.applied
                 ?? DefinitionRecord(state.checkpoints[key]?.definitions ?? [])
         }
+    }
+}
+
+extension Engine.State {
+    fileprivate func hasContent(_ key: DatabaseKey) -> Bool {
+        self.databases[key].map { !$0.database.isEmpty } ?? (self.checkpoints[key]?.needsFile == true)
     }
 }
 

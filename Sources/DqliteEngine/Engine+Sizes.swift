@@ -12,17 +12,18 @@ extension Engine {
     ///   checkpoint has copied yet.
     package func databaseReports(countsFreePages: Bool) throws(EngineError) -> [DatabaseReport] {
         try self.databaseNames().map { name in
-            let path = "\(self.directory)/\(name)"
-            var report = DatabaseReport(name: name, fileSize: UInt64(Files.size(of: path) ?? 0))
+            let (open, closed) = self.state.withLock {
+                ($0.databases[DatabaseKey(name)], $0.closedSizes[DatabaseKey(name)])
+            }
+            let file = open == nil ? closed : nil
+            var report = DatabaseReport(
+                name: name, fileSize: file?.total ?? UInt64(Files.size(of: "\(self.directory)/\(name)") ?? 0))
             report.definitions = self.definitionRecord(of: name).list
-            let open = self.state.withLock { $0.databases[DatabaseKey(name)] }
             let pager = open?.isRestoring == false ? open?.database.pager : nil
             // The file of a closed database has all changes.
             report.size = pager.map { UInt64($0.statistics.pages) * UInt64(RP_PAGE_SIZE) } ?? report.fileSize
-            if countsFreePages, let header = pager?.firstPage ?? (try? DatabaseFile(path: path))?.header {
-                // See "The Database Header" in SQLite's description of its file format.
-                let pages = header[36..<40].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-                report.freeSize = min(report.size, pages * UInt64(RP_PAGE_SIZE))
+            if countsFreePages {
+                report.freeSize = min(report.size, pager?.firstPage.map(DatabaseFile.freeSize) ?? closed?.free ?? 0)
             }
             return report
         }

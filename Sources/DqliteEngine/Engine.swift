@@ -29,6 +29,10 @@ package final class Engine: Sendable {
         var sessions = 0
         /// The value of ``State/uses`` when the database was last used.
         var lastUse: UInt64 = 0
+        /// The last sweep before which a client or an entry had used the database. A scan or a backup does not count.
+        var lastSeen: Instant?
+        /// Whether the database closes as soon as its file is complete.
+        var isSurplus: Bool = false
         /// Whether the database is a ``RestoredDatabase`` that is still catching up. Nothing else may use it.
         var isRestoring = false
     }
@@ -39,11 +43,17 @@ package final class Engine: Sendable {
         var databases: [DatabaseKey: OpenDatabase] = [:]
         /// Increases with each use of a database.
         var uses: UInt64 = 0
+        /// The number of databases that were opened since the last sweep.
+        var openings: Int = 0
         var sessions: [UInt64: EngineSession] = [:]
         var lastSession: UInt64 = 0
         /// The last checkpoint of each database file when the engine started. Open databases track their own
         /// checkpoints.
-        var checkpoints: [DatabaseKey: CheckpointProgress]
+        private(set) var checkpoints: [DatabaseKey: CheckpointProgress] = [:]
+        /// The keys of the checkpoints that need no file.
+        private(set) var emptyKeys: Set<DatabaseKey> = []
+        /// The sizes of the files when they were closed, so that a report of many databases needs no disk.
+        var closedSizes: [DatabaseKey: DatabaseFile.Sizes] = [:]
         /// The index up to which all entries are known to be applied.
         var appliedIndex = LogIndex.zero
         /// The database to which an entry is being applied. It must stay open, although it may not exist yet.
@@ -59,6 +69,16 @@ package final class Engine: Sendable {
         var closeReason: String?
         /// Whether closing has come so far that the engine has forgotten its databases, and must not open them again.
         var isClosed = false
+
+        init(lastSession: UInt64, checkpoints: [DatabaseKey: CheckpointProgress]) {
+            self.lastSession = lastSession
+            for (key, progress) in checkpoints { self.record(progress, of: key) }
+        }
+
+        mutating func record(_ progress: CheckpointProgress?, of key: DatabaseKey) {
+            (self.checkpoints[key], self.closedSizes[key]) = (progress, nil)
+            if progress?.needsFile == false { self.emptyKeys.insert(key) } else { self.emptyKeys.remove(key) }
+        }
 
         /// The databases that are open or have a checkpoint.
         var keys: Set<DatabaseKey> { Set(self.checkpoints.keys).union(self.databases.keys) }
@@ -124,7 +144,7 @@ package final class Engine: Sendable {
             maximumThreads: max(configuration.maximumThreads, configuration.maximumDatabases), maximumWaiting: .max,
             idleLimit: configuration.threadIdleLimit, isStepped: configuration.time != nil)
         self.checkpointPool = WorkerPool(
-            maximumThreads: 2, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
+            maximumThreads: 4, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
             isStepped: configuration.time != nil)
         self.clock = AlarmClock(time: configuration.time)
         let damaged = DamagedDatabases(replicator: replicator, events: events)
@@ -137,7 +157,8 @@ package final class Engine: Sendable {
                 space: space),
             sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory), damaged: damaged,
             receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), space: space,
-            changes: configuration.recordsChanges ? ChangeRecords() : nil, events: events)
+            changes: configuration.recordsChanges ? ChangeRecords() : nil,
+            sweeper: Sweeper(clock: self.clock, pool: self.lanePool), events: events)
         self.state = Mutex(State(lastSession: configuration.sessionNumberBase, checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {
@@ -148,6 +169,8 @@ package final class Engine: Sendable {
             throw EngineError(code: FailureCode.outOfMemory, message: "the system could not create a thread")
         }
         try self.checkFiles()
+        self.parts.sweeper.work.withLock { [box = WeakEngine(self)] in $0 = { box.engine?.sweep() } }
+        self.state.withLock { $0.openings = 0 }
     }
 
     deinit {
@@ -214,15 +237,9 @@ package final class Engine: Sendable {
     func savedIndex(_ state: inout State) -> LogIndex {
         // If a database has applied an entry in this run, all earlier entries are applied too, and their databases have
         // recorded them. An entry that a file contains from an earlier run does not prove this.
-        for open in state.databases.values {
-            state.appliedIndex = max(state.appliedIndex, open.database.state.withLock { $0.newestEntry })
-        }
-        var saved = min(state.appliedIndex, self.parts.damaged.oldestSkipped?.previous ?? state.appliedIndex)
-        for open in state.databases.values {
-            let unsaved = open.database.state.withLock { $0.oldestNeeded }
-            if let unsaved { saved = min(saved, unsaved.previous) }
-        }
-        return saved
+        state.appliedIndex = max(state.appliedIndex, self.parts.needed.newest)
+        let needed = [self.parts.damaged.oldestSkipped, self.parts.needed.oldest(among: state.databases)]
+        return needed.compactMap { $0?.previous }.reduce(state.appliedIndex, min)
     }
 
     /// Throws if the engine is closed or has not recovered yet.
@@ -267,7 +284,7 @@ package final class Engine: Sendable {
         }
         let database = try self.openDatabase(key, exists: exists, checkpoint: state.checkpoints[key])
         if let term = state.term { database.lead(in: term) }
-        Self.closeIdleDatabases(&state, limit: self.configuration.maximumIdleDatabases)
+        self.countOpening(&state)
         state.databases[key] = OpenDatabase(database: database, lastUse: state.uses)
         try database.checkDamage()
         return database
@@ -283,14 +300,6 @@ package final class Engine: Sendable {
             checkpointed: { box.engine?.checkpointed(key) })
     }
 
-    /// Closes the files of databases that nothing uses if more than `limit` databases are open. Otherwise, they could
-    /// use up the file descriptors of the process.
-    static func closeIdleDatabases(_ state: inout State, limit: Int) {
-        guard state.databases.count > limit else { return }
-        let idle = state.databases.filter { $0.value.sessions == 0 }.sorted { $0.value.lastUse < $1.value.lastUse }
-        for (key, _) in idle.prefix(state.databases.count - limit) { _ = self.closeIfComplete(key, &state) }
-    }
-
     /// Closes the file of a database if it contains all changes and nothing uses it.
     static func closeIfComplete(_ key: DatabaseKey, _ state: inout State) -> Bool {
         guard let open = state.databases[key], open.sessions == 0, open.database !== state.applying, !open.isRestoring,
@@ -298,7 +307,8 @@ package final class Engine: Sendable {
         else { return false }
         state.databases[key] = nil
         state.appliedIndex = max(state.appliedIndex, open.database.state.withLock { $0.newestEntry })
-        if position.done > .zero { state.checkpoints[key] = position }
+        if position.done > .zero { state.record(position, of: key) }
+        if position.needsFile { state.closedSizes[key] = (try? DatabaseFile(path: open.database.path))?.sizes }
         return true
     }
 
@@ -309,10 +319,17 @@ package final class Engine: Sendable {
     private func checkpointed(_ key: DatabaseKey) {
         if self.configuration.time == nil { rp_memory_trim() }
         self.releaseEntries()
-        self.state.withLock { state in
-            guard state.closeReason == nil else { return }
-            Self.forgetUnused(key, &state)
-            self.removeIfBlank(key, &state)
+        self.state.withLock { if $0.closeReason == nil { self.closeIfUnwanted(key, &$0) } }
+    }
+
+    /// Closes a database that nothing uses, if it does not exist, was deleted, or has to make room for others.
+    func closeIfUnwanted(_ key: DatabaseKey, _ state: inout State) {
+        Self.forgetUnused(key, &state)
+        guard state.closeReason == nil, let open = state.databases[key], open.sessions == 0 else { return }
+        if open.database.isBlank {
+            self.removeBlank(open.database, &state)
+        } else if open.isSurplus, !open.database.wasUsed.load(ordering: .relaxed), !open.database.isEmpty {
+            _ = Self.closeIfComplete(key, &state)
         }
     }
 
@@ -320,9 +337,8 @@ package final class Engine: Sendable {
     ///
     /// It does no harm if the file is missing after a crash. The first transaction on a blank database writes its first
     /// page, so applying it without the file has the same result.
-    private func removeIfBlank(_ key: DatabaseKey, _ state: inout State) {
-        guard let open = state.databases[key], open.sessions == 0, open.database.isBlank else { return }
-        let database = open.database
+    private func removeBlank(_ database: Database, _ state: inout State) {
+        let key = DatabaseKey(database.name)
         // The thread that has applied the deletion may still be using the database, and does not call this method.
         guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
         try? Files.remove(database.path)
@@ -333,6 +349,10 @@ package final class Engine: Sendable {
 
     /// Throws an error if no more databases can be created, because their number has reached the limit.
     private func checkLimit(for key: DatabaseKey) throws(EngineError) {
+        // Each database is open or has a checkpoint, so only a node near its limit has to count them.
+        if self.state.withLock({ $0.checkpoints.count + $0.databases.count }) < self.configuration.maximumDatabases {
+            return
+        }
         var names = Set(try Self.files(in: self.directory))
         self.state.withLock { state in
             for open in state.databases.values where open.database.exists {
@@ -370,8 +390,8 @@ package final class Engine: Sendable {
         return try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let limit = self.configuration.maximumDatabases
-            if state.databases.count(where: { $0.value.sessions > 0 }) >= limit,
-                state.databases[key]?.sessions ?? 0 == 0
+            if state.databases.count >= limit, state.databases[key]?.sessions ?? 0 == 0,
+                state.databases.count(where: { $0.value.sessions > 0 }) >= limit
             {
                 let open = Self.retireSessions(below: limit, &state, into: &retired)
                 if open >= limit { throw Self.tooManyDatabases(open) }
@@ -383,6 +403,7 @@ package final class Engine: Sendable {
                 throw Self.doesNotExist(text, file: name.file)
             }
             state.databases[key]!.sessions += 1
+            database.noteUse()
             state.lastSession += 1
             // The closure keeps the engine alive as long as a session is open.
             let session = EngineSession(
@@ -407,8 +428,8 @@ package final class Engine: Sendable {
     }
 
     private func sessionClosed(_ session: EngineSession) {
-        session.database.state.withLock { $0.sessions[session.number] = nil }
         self.state.withLock { state in
+            session.database.state.withLock { $0.sessions[session.number] = nil }
             guard state.sessions.removeValue(forKey: session.number) != nil else { return }
             let key = DatabaseKey(session.database.name)
             self.endUse(of: key, &state)
@@ -418,8 +439,7 @@ package final class Engine: Sendable {
     /// Ends the use of a database by a session or a copy.
     private func endUse(of key: DatabaseKey, _ state: inout State) {
         state.databases[key]?.sessions -= 1
-        Self.forgetUnused(key, &state)
-        if state.closeReason == nil { self.removeIfBlank(key, &state) }
+        self.closeIfUnwanted(key, &state)
     }
 
     /// Returns an existing database, which stays open until ``endUse(of:)``.
@@ -437,7 +457,15 @@ package final class Engine: Sendable {
     }
 
     func endUse(of database: Database) {
-        self.state.withLock { self.endUse(of: DatabaseKey(database.name), &$0) }
+        let key = DatabaseKey(database.name)
+        // A backup or a scan visits databases faster than a sweep closes them. A large one takes long to open again.
+        let isSmall = database.pager.statistics.pages <= 4096
+        self.state.withLock { state in
+            if isSmall, state.databases.count > Self.lastingCount, state.databases[key]?.lastSeen == nil {
+                state.databases[key]?.isSurplus = true
+            }
+            self.endUse(of: key, &state)
+        }
     }
 
     /// Interrupts running requests, rolls back open transactions, closes every session, and copies all committed pages

@@ -74,7 +74,9 @@ package struct EngineConfiguration: Sendable {
     /// which includes databases that do not exist yet.
     package var maximumDatabases: Int = 1024
     /// The number of open databases above which the engine closes the files of those that no session uses.
-    package var maximumIdleDatabases: Int = 128
+    package var maximumIdleDatabases: Int = 256
+    /// The memory for the idle connections and the open files of all databases but the most recently used one, in bytes.
+    package var idleMemory: Int = 192 << 20
     /// The maximum number of prepared statements of a session.
     package var maximumStatementsPerSession: Int = 4096
     /// The maximum total size of the SQL of a session's prepared statements, in bytes.

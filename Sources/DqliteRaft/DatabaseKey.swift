@@ -8,9 +8,15 @@ package struct DatabaseKey: Hashable, Comparable, Sendable, CustomStringConverti
 
     package var description: String { self.name }
 
-    package static func == (left: Self, right: Self) -> Bool { left.name.utf8.elementsEqual(right.name.utf8) }
-    package static func < (left: Self, right: Self) -> Bool {
-        left.name.utf8.lexicographicallyPrecedes(right.name.utf8)
+    package static func == (left: Self, right: Self) -> Bool { left.compare(right) { $0.elementsEqual($1) } }
+    package static func < (left: Self, right: Self) -> Bool { left.compare(right) { $0.lexicographicallyPrecedes($1) } }
+
+    /// Buffers are much faster than the views of strings.
+    private func compare(_ other: Self, by body: (UnsafeBufferPointer<UInt8>, UnsafeBufferPointer<UInt8>) -> Bool)
+        -> Bool
+    {
+        var (left, right): (String, String) = (self.name, other.name)
+        return left.withUTF8 { first in right.withUTF8 { body(first, $0) } }
     }
 
     package func hash(into hasher: inout Hasher) {

@@ -159,7 +159,7 @@ struct EngineDatabaseTests {
         let copy = try TestEngine()
         try Data(content).write(to: URL(fileURLWithPath: "\(copy.directory)/copy"))
         // As after an import, the log must know the file.
-        copy.engine.state.withLock { $0.checkpoints[DatabaseKey("copy")] = CheckpointProgress(needsFile: true) }
+        copy.engine.state.withLock { $0.record(CheckpointProgress(needsFile: true), of: DatabaseKey("copy")) }
         #expect(try copy.session("copy").query("SELECT a FROM t").rows == [[.integer(1)]])
     }
 

@@ -91,10 +91,10 @@ extension Engine {
     func forgetDeletedDatabases(through saved: LogIndex, _ state: inout State) {
         let limit = state.copyStarts.reduce(saved, min)
         guard !state.isRecovering else { return }
-        let unneeded = state.checkpoints.filter { !$0.value.needsFile && $0.value.intent <= limit }
-        for (key, progress) in unneeded where state.databases[key] == nil {
+        for key in state.emptyKeys where state.databases[key] == nil {
+            guard let progress = state.checkpoints[key], progress.intent <= limit else { continue }
             guard Files.obstacle("\(self.directory)/\(key)")?.isMissing == true else { continue }
-            state.checkpoints[key] = nil
+            state.record(nil, of: key)
             state.oldestKnownIndex = max(state.oldestKnownIndex, progress.intent)
         }
     }

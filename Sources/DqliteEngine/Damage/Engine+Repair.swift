@@ -56,7 +56,7 @@ extension Engine {
         guard database.close() else { return false }
         state.databases[key] = nil
         state.appliedIndex = max(state.appliedIndex, newest)
-        if progress.intent > .zero { state.checkpoints[key] = progress }
+        if progress.intent > .zero { state.record(progress, of: key) }
         return true
     }
 
@@ -86,7 +86,7 @@ extension Engine {
         // A copy needs only the entries of this database, so a member that was down since then still has a good one.
         let index = min(index, skipped.upperBound)
         try self.changeFiles { try save(.lost(at: index)) }
-        self.state.withLock { $0.checkpoints[key] = .lost(at: index) }
+        self.state.withLock { $0.record(.lost(at: index), of: key) }
         self.parts.damaged.change(key) { damage in
             damage.skipped = damage.skipped.flatMap { $0.upperBound > index ? index.next...$0.upperBound : nil }
         }
@@ -107,7 +107,7 @@ extension Engine {
             try self.checkOpen()
             self.skip(progress.intent)
             try save()
-            self.state.withLock { $0.checkpoints[key] = progress }
+            self.state.withLock { $0.record(progress, of: key) }
             try move()
             let database = try self.openDatabase(key, exists: true, checkpoint: progress)
             try self.state.withLock { state in

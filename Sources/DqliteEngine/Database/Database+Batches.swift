@@ -181,6 +181,7 @@ extension Database {
                 let alarm = state.applied(
                     index, digest: digest, now: now,
                     idleLimit: self.parts.configuration.checkpointIdleLimit)
+                self.parts.needed.note(&state, of: self.name)
                 state.appliedSequence = max(state.appliedSequence, batch.lastSequence)
                 return (state.gates.take(through: state.appliedSequence), alarm, state.held != nil)
             }
@@ -312,7 +313,11 @@ extension Database {
         if let whole { self.notifyWatchers(of: whole) } else { self.notifyWatchers(of: pages) }
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)
-        self.applied(alarm: self.state.withLock { $0.applied(index, digest: digest, now: now, idleLimit: idleLimit) })
+        let alarm = self.state.withLock { state -> Instant? in
+            defer { self.parts.needed.note(&state, of: self.name) }
+            return state.applied(index, digest: digest, now: now, idleLimit: idleLimit)
+        }
+        self.applied(alarm: alarm)
         // The entry at the intent of an interrupted checkpoint is the first at which the digest can be compared.
         try self.checkDamage()
         return nil

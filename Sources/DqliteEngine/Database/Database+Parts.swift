@@ -41,6 +41,7 @@ extension Database {
             state.inFlight -= 1
             state.newestEntry = index
             if part.isFirst { state.parts = CommittedParts(first: index, batch: batch, isOwn: true) }
+            self.parts.needed.note(&state, of: self.name)
         }
         self.dropAbandonedParts()
         self.lane.wake()
@@ -94,6 +95,7 @@ extension Database {
     func collect(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {
         let parts = self.state.withLock { state in
             state.parts = state.parts ?? self.pager.beginBatch().map { CommittedParts(first: index, batch: $0) }
+            self.parts.needed.note(&state, of: self.name)
             return state.parts
         }
         guard let parts else { return try self.obstacle(ResultCode(SQLITE_NOMEM), at: index) }

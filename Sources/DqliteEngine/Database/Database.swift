@@ -21,6 +21,8 @@ struct EngineParts: Sendable {
     let receipts: ReceiptStore
     let space: SpaceLedger
     let changes: ChangeRecords?
+    let sweeper: Sweeper
+    let needed: NeededEntries = NeededEntries()
     let unappliedBatch = UnappliedBatch()
     let turns: PartTurns = PartTurns()
     /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
@@ -105,6 +107,8 @@ final class Database: AlarmTarget {
         var newestEntry = LogIndex.zero
         var checkpoint = CheckpointState()
         var digests = DigestHistory()
+        /// The index of the database's item in ``NeededEntries``, or `nil` if it has none.
+        var listedIndex: LogIndex?
 
         /// The lowest index that the log must keep for this database, or `nil` if it needs no entry.
         var oldestNeeded: LogIndex? { self.checkpoint.oldestUnsaved ?? self.parts?.first }
@@ -151,6 +155,8 @@ final class Database: AlarmTarget {
     /// Called when a checkpoint has finished.
     let checkpointed: @Sendable () -> Void
     let lane: Lane
+    /// Whether a client or an entry has used the database since the last sweep.
+    let wasUsed: Atomic<Bool> = Atomic(false)
     let idleReaders = Mutex(IdleConnections<Reader>())
     let spareWriters = Mutex(IdleConnections<Writer>())
     let watchers = Mutex(ChangeWatchers())
@@ -226,6 +232,7 @@ final class Database: AlarmTarget {
     func requestWriteLock(
         for session: UInt64, timeout: Duration, patience: Duration?, earlierTurns: Int
     ) -> WriterQueue.LockResult {
+        self.noteUse()
         let now = self.parts.clock.now
         let result = self.state.withLock {
             $0.queue.request(session, now: now, timeout: timeout, patience: patience, earlierTurns: earlierTurns)

@@ -31,6 +31,16 @@ package struct DatabaseFile: Sendable {
         return page
     }
 
+    /// The bytes of the whole file, and of its free pages.
+    typealias Sizes = (total: UInt64, free: UInt64)
+
+    var sizes: Sizes { (UInt64(self.size ?? 0), Self.freeSize(in: self.header)) }
+
+    /// See "The Database Header" in SQLite's description of its file format.
+    static func freeSize(in header: [UInt8]) -> UInt64 {
+        header[36..<40].reduce(UInt64(0)) { $0 << 8 | UInt64($1) } * UInt64(RP_PAGE_SIZE)
+    }
+
     package var exists: Bool { self.size != nil }
 
     /// Whether the file has at least one page, and is not that of an empty or deleted database.

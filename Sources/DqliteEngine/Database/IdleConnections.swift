@@ -49,6 +49,7 @@ extension Database {
 
     /// Removes and returns the idle read connection that was used most recently, or returns `nil` if there is none.
     func takeReader() -> Reader? {
+        self.noteUse()
         while let reader = self.idleReaders.withLock({ $0.take() }) {
             guard reader.connection.definitions?.isSpent == true else { return reader }
             self.closeLater([reader])
@@ -96,6 +97,28 @@ extension Database {
         for case let deadline? in [readers.deadline, writers.deadline] { self.setAlarm(at: deadline) }
         self.closeLater(readers.unused)
         self.closeLater(writers.unused)
+    }
+
+    /// Marks the database as recently used. It writes to shared memory only once between two sweeps.
+    func noteUse() {
+        guard !self.wasUsed.load(ordering: .relaxed) else { return }
+        self.wasUsed.store(true, ordering: .relaxed)
+        self.parts.sweeper.request()
+    }
+
+    /// The memory that ``closeIdleConnections()`` would free, in bytes.
+    var idleMemory: Int {
+        let owned = self.state.withLock { state in state.writers.map { ($0, state.overlaySessions[$0.number] ?? 0) } }
+        return owned.reduce(0) { $0 + ($1.0.idleSince == nil ? 0 : $1.1) }
+            + self.idleReaders.withLock { $0.all.reduce(0) { $0 + $1.connection.idleSize + $1.rowMemory.count } }
+            + self.spareWriters.withLock { $0.all.reduce(0) { $0 + $1.connection.idleSize } }
+    }
+
+    /// Closes the connections whose loss no session would notice (rule 12).
+    func closeIdleConnections() {
+        for session in self.state.withLock({ $0.writers }) where session.idleSince != nil { session.releaseOverlay() }
+        self.closeIdleReaders()
+        self.closeSpareWriters()
     }
 
     func closeIdleReaders() { _ = self.idleReaders.withLock { $0.takeAll() } }

@@ -344,6 +344,14 @@ final class Connection {
     /// Whether the connection uses so much memory that it should not stay open while it is idle.
     var isLarge: Bool { self.memory.used > 32 << 20 }
 
+    /// The memory of a connection that no session is using, in bytes.
+    var idleSize: Int {
+        if self.memory.isActive { return self.memory.used }
+        var (cache, highest): (Int32, Int32) = (0, 0)
+        sqlite3_db_status(self.handle, SQLITE_DBSTATUS_CACHE_USED, &cache, &highest, 0)
+        return (self.takeNewSize() ?? self.lastSize) + Int(cache)
+    }
+
     /// The last result of ``takeNewSize()``.
     private(set) var lastSize = 0
 

@@ -36,7 +36,7 @@ extension DqliteNode {
         ]
     }
 
-    /// Passes the figures to swift-metrics every second. Runs until the task is canceled.
+    /// Passes the figures to swift-metrics, usually every second. Runs until the task is canceled.
     func publishFigures() async {
         // Reports are not free, and without a backend, nobody reads them.
         guard !(MetricsSystem.factory is NOOPMetricsHandler) else { return }
@@ -45,6 +45,7 @@ extension DqliteNode {
         defer { for gauge in gauges.values { gauge.destroy() } }
         while true {
             var ended = gauges
+            let start: ContinuousClock.Instant = .now
             if let report = await self.reportForMetrics() {
                 for figure in Figure.all + (await self.figuresOfSessions()) {
                     for (member, value) in figure.samples(report) {
@@ -57,7 +58,8 @@ extension DqliteNode {
                 }
             }
             for key in ended.keys { gauges.removeValue(forKey: key)?.destroy() }
-            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+            // A report of thousands of databases must not take more than a hundredth of the time.
+            do { try await Task.sleep(for: min(max(.seconds(1), (.now - start) * 100), .seconds(15))) } catch { return }
         }
     }
 }

@@ -36,6 +36,7 @@ final class FakeStorage: Storage {
 
     func beginWriteSession() -> UInt64? { nil }
 
+    func hasDatabase(_ name: String) -> Bool { self.databaseNames().contains(name) }
     func databaseNames() -> [String] { [] }
 
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {

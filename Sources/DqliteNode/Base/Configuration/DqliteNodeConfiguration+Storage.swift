@@ -10,6 +10,8 @@ extension DqliteNodeConfiguration {
         var engine = EngineConfiguration(directory: directory)
         engine.writeTimeout = self.timeouts.write
         engine.maximumDatabases = self.limits.databases
+        if self.storage.maximumSQLMemory > 0 { engine.idleMemory = self.storage.maximumSQLMemory / 16 * 3 }
+        engine.maximumIdleDatabases = self.fewOpenDatabases ?? max(2, engine.idleMemory / (768 << 10))
         engine.callerMayRunSQL = { !PeerEventLoop.isSharedWithCaller }
         engine.batchesInFlight = self.storage.batchesInFlight
         engine.maximumTransactionSize = self.storage.maximumTransactionSize

@@ -120,6 +120,8 @@ public struct DqliteNodeConfiguration: Sendable {
     package var newestVersion = ClusterVersion.newest
     /// A limit for the log below the range of the setting, with which simulated nodes soon need snapshots.
     package var smallLogSize: Int?
+    /// A low limit for the idle databases that stay open, which simulated nodes reach.
+    package var fewOpenDatabases: Int?
     var clusterSecret: ClusterSecret?
     var previousClusterSecret: ClusterSecret?
     /// The flags and variables from which this configuration was read, by the name of their setting.

@@ -99,7 +99,7 @@ final class BackupSchedule: Sendable {
                 try Task.checkCancellation()
                 // Without a leader, each of the remaining databases would fail only after a long wait.
                 try await saver.cluster.catchUp()
-                let exists = try saver.storage.databaseNames().contains { DatabaseKey($0) == DatabaseKey(name) }
+                let exists = try saver.storage.hasDatabase(name)
                 if exists { failures.append("\(name.debugDescription): \(error.printableMessage)") }
             }
         }

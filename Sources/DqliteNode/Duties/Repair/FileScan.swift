@@ -44,7 +44,8 @@ final class FileScan: Sendable {
             let before = position
             position = try await blocking { engine.advanced(before, pages: Self.scanStep / 4096) }
             if position.isComplete { break }
-            try await Task.sleep(for: pause * max(1, position.pagesRead - before.pagesRead) / (Self.scanStep / 4096))
+            // Opening a small file costs more than reading it.
+            try await Task.sleep(for: pause * max(128, position.pagesRead - before.pagesRead) / (Self.scanStep / 4096))
         }
         do {
             guard try await blocking({ try self.data.directory.identity() }) != nil else {

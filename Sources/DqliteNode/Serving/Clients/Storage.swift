@@ -11,6 +11,7 @@ protocol Storage: Sendable {
     func copy(database: String, completion: @escaping @Sendable (Result<any DumpSource, EngineError>) -> Void)
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     func databaseNames() throws(EngineError) -> [String]
+    func hasDatabase(_ name: String) throws(EngineError) -> Bool
     func beginWriteSession() -> UInt64?
     func sessionReports(withStatements: Bool) -> [SessionReport]
     /// See ``Engine/endSession(_:completion:)``.
@@ -103,6 +104,11 @@ struct EngineStorage: Storage {
     func databaseNames() throws(EngineError) -> [String] {
         guard let engine = self.slot.engine else { throw .isReceiving }
         return try engine.databaseNames()
+    }
+
+    func hasDatabase(_ name: String) throws(EngineError) -> Bool {
+        guard let engine = self.slot.engine else { throw .isReceiving }
+        return try engine.hasDatabase(name)
     }
 
     func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }

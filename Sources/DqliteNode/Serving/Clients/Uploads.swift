@@ -127,7 +127,7 @@ final class Uploads: Sendable {
     private func begin(_ piece: Upload) throws(EngineError) {
         try Engine.checkFileName(piece.name)
         guard let engine = self.engines.engine else { throw .isReceiving }
-        if !piece.replaces, try engine.databaseNames().contains(where: { $0.hasSameBytes(as: piece.name) }) {
+        if !piece.replaces, try engine.hasDatabase(piece.name) {
             throw .exists(piece.name)
         }
         guard piece.size <= EngineConfiguration.largestTransaction else {

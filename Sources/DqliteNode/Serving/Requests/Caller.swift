@@ -40,7 +40,7 @@ package struct Caller: Sendable {
     func response(for error: EngineError, _ context: RequestContext = RequestContext()) -> LocalResponse {
         guard let name = error.missingDatabase else { return .now(error.response) }
         return self.node.whenCurrent(for: context) { respond throws(EngineError) in
-            guard try self.node.storage.databaseNames().contains(where: { $0.hasSameBytes(as: name) }) else {
+            guard try self.node.storage.hasDatabase(name) else {
                 throw error
             }
             // With this code, clients repeat the request.

@@ -153,6 +153,7 @@ struct NodeWithClients: AsyncParsableCommand {
         if let simulation = settings.simulation {
             var configuration = DqliteConfiguration.file(simulation.file)
             configuration.node.smallLogSize = simulation.logSize
+            if settings.seed % 5 < 2 { configuration.node.fewOpenDatabases = Int(settings.seed % 5) + 1 }
             configuration.node.continuousBackup.storage = FlakyStorage(
                 in: String(simulation.file.prefix(upTo: simulation.file.lastIndex(of: "/")!)),
                 seed: settings.seed &+ UInt64(settings.node << 16 + settings.start))
