@@ -2,8 +2,8 @@ import Dqlite
 
 /// A service with a database of 20 tables for each tenant.
 ///
-/// The workloads `create` and `tenants` have a range such as `0-100` in place of a database, and respond with the number
-/// of their requests.
+/// The workloads `create` and `tenants` have a range such as `0-100` in place of a database, and respond with the
+/// number of their requests.
 struct Tenants: Sendable {
     private static let migrations: DqliteMigrations = DqliteMigrations([
         DqliteMigration(

@@ -144,7 +144,7 @@ package final class Engine: Sendable {
             maximumThreads: max(configuration.maximumThreads, configuration.maximumDatabases), maximumWaiting: .max,
             idleLimit: configuration.threadIdleLimit, isStepped: configuration.time != nil)
         self.checkpointPool = WorkerPool(
-            maximumThreads: 4, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
+            maximumThreads: 8, maximumWaiting: .max, idleLimit: configuration.threadIdleLimit,
             isStepped: configuration.time != nil)
         self.clock = AlarmClock(time: configuration.time)
         let damaged = DamagedDatabases(replicator: replicator, events: events)

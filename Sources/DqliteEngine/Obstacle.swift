@@ -17,6 +17,8 @@ package struct Obstacle: Sendable {
     package func wait() {
         let condition = self.database?.settled ?? Condition()
         condition.withLock {
+            // The checkpoints of other databases do not signal this one.
+            if self.database?.awaitsOtherCheckpoints == true { _ = condition.wait(atMost: .milliseconds(10)) }
             if self.isBackpressure, self.database?.state.withLock({ $0.checkpoint.holdsWriters }) == false { return }
             _ = condition.wait(atMost: Database.retryDelay)
         }

@@ -1,5 +1,6 @@
 import DqliteProtocol
 import DqliteRaft
+import DqliteThreads
 import Foundation
 import Synchronization
 import TestSupport
@@ -91,5 +92,22 @@ import Testing
             let report = try engine.engine.databaseReports(countsFreePages: true)[0]
             #expect([[.integer(Int64(report.size)), .integer(Int64(report.freeSize))]] == expected)
         }
+    }
+
+    @Test func writesWaitWhileCheckpointsPileUp() throws {
+        let engine = try TestEngine { $0.maximumIdleDatabases = 1 }
+        let isHeld = Monitor(true)
+        for _ in 0..<8 {
+            _ = engine.engine.checkpointPool.submit(
+                Engine.DatabaseJob { isHeld.wait { $0 ? nil : () } }, isOptional: false)
+        }
+        try self.create(1, in: engine)
+        let session = try engine.session("late")
+        self.wait { engine.engine.openDatabases[1].awaitsOtherCheckpoints }
+        let sink = try session.startExec("CREATE TABLE t (a)")
+        usleep(200_000)
+        #expect(sink.now.end == nil)
+        isHeld.update { $0 = false }
+        self.wait { sink.now.end != nil }
     }
 }

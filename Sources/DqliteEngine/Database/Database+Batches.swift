@@ -38,6 +38,10 @@ extension Database {
             }
         }
         if holdsWriters { return false }
+        if self.awaitsOtherCheckpoints {
+            self.wakeLane(at: self.parts.clock.now + .milliseconds(10))
+            return false
+        }
         let limit = min(
             configuration.maximumTransactionSize, configuration.maximumEntrySize, configuration.hardMemoryLimit / 2)
         return !isBusy || self.pager.uncutPages < limit / 4096
@@ -288,6 +292,11 @@ extension Database {
         if index <= applied { return nil }
         if isHeld {
             let text = "entry \(index) waits until a checkpoint has copied pages into \(self.path)"
+            return Obstacle(
+                error: EngineError(code: FailureCode.busy, message: text), database: self, isBackpressure: true)
+        }
+        if self.awaitsOtherCheckpoints {
+            let text = "entry \(index) waits for the checkpoints of other databases"
             return Obstacle(
                 error: EngineError(code: FailureCode.busy, message: text), database: self, isBackpressure: true)
         }

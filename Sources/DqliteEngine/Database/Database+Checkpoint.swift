@@ -78,8 +78,18 @@ extension Database {
         if let alarm { self.setAlarm(at: alarm) }
     }
 
+    /// Whether a change has to wait, because it would add to too many checkpoints that have no thread yet (rule 80).
+    /// That ends without further entries, even if these checkpoints fail.
+    var awaitsOtherCheckpoints: Bool {
+        // An engine without threads runs no checkpoint while an entry waits.
+        self.policy.time == nil && self.parts.waitingCheckpoints.withLock { $0 } > self.policy.maximumIdleDatabases / 4
+            && self.state.withLock { $0.oldestNeeded == nil && $0.inFlight == 0 }
+    }
+
     private func scheduleCheckpoint() {
+        self.parts.waitingCheckpoints.withLock { $0 += 1 }
         if !self.parts.checkpointPool.submit(CheckpointJob(self), isOptional: false) {
+            self.parts.waitingCheckpoints.withLock { $0 -= 1 }
             self.state.withLock { state in
                 state.checkpoint.isScheduled = false
                 state.checkpoint.holdsWriters = false
@@ -229,5 +239,8 @@ private final class CheckpointJob: Job {
 
     init(_ database: Database) { self.database = database }
 
-    func runJob() { if !self.database.postponeCheckpoint() { self.database.checkpoint() } }
+    func runJob() {
+        self.database.parts.waitingCheckpoints.withLock { $0 -= 1 }
+        if !self.database.postponeCheckpoint() { self.database.checkpoint() }
+    }
 }

@@ -22,6 +22,8 @@ struct EngineParts: Sendable {
     let space: SpaceLedger
     let changes: ChangeRecords?
     let sweeper: Sweeper
+    /// The number of checkpoints that wait for a thread.
+    let waitingCheckpoints: Monitor<Int> = Monitor(0)
     let needed: NeededEntries = NeededEntries()
     let unappliedBatch = UnappliedBatch()
     let turns: PartTurns = PartTurns()

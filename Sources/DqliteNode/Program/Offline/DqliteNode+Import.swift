@@ -125,7 +125,8 @@ private struct DatabaseImport {
             guard wasKilled, recorded[DatabaseKey(name)] == nil else { throw Self.taken(name) }
             try Files.remove(directory.databases + "/" + name)
         }
-        return try self.staging(in: directory, undo: { try self.undo(in: directory, log) }) {
+        func undo() throws { try self.undo(in: directory, log) }
+        return try self.staging(in: directory, undo: undo) {
             try self.install($0, in: directory, log, identity)
         }
     }
