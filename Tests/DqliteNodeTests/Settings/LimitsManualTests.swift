@@ -39,6 +39,8 @@ import Testing
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
             "Bytes in the name of a database": "\(DatabaseName.maximumLength)",
             "Idle sessions of a connection": "\(StatelessSlots.retained)",
+            "Idle connections and caches of all databases": Self.size(engine.idleMemory),
+            "Idle databases that stay open": "\(engine.maximumIdleDatabases)",
             "Functions and collations": "\(Definitions.maximumCounts.names)",
             "Imports at a time": "\(Uploads.maximumCount)",
             "Remembered host names": "\(HostResolver.maximumHosts)",
