@@ -1097,6 +1097,26 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._definitions = newValue}
   }
 
+  public var sqliteVersion: String {
+    get {_storage._sqliteVersion}
+    set {_uniqueStorage()._sqliteVersion = newValue}
+  }
+
+  public var clusterID: String {
+    get {_storage._clusterID}
+    set {_uniqueStorage()._clusterID = newValue}
+  }
+
+  public var warnings: [String] {
+    get {_storage._warnings}
+    set {_uniqueStorage()._warnings = newValue}
+  }
+
+  public var waiting: Bool {
+    get {_storage._waiting}
+    set {_uniqueStorage()._waiting = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -3216,7 +3236,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -3245,6 +3265,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _removed: Bool = false
     var _continuousBackup: Dqlite_ContinuousBackupReport? = nil
     var _definitions: [Dqlite_DefinitionVersion] = []
+    var _sqliteVersion: String = String()
+    var _clusterID: String = String()
+    var _warnings: [String] = []
+    var _waiting: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -3281,6 +3305,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _removed = source._removed
       _continuousBackup = source._continuousBackup
       _definitions = source._definitions
+      _sqliteVersion = source._sqliteVersion
+      _clusterID = source._clusterID
+      _warnings = source._warnings
+      _waiting = source._waiting
     }
   }
 
@@ -3325,6 +3353,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 24: try { try decoder.decodeSingularBoolField(value: &_storage._removed) }()
         case 25: try { try decoder.decodeSingularMessageField(value: &_storage._continuousBackup) }()
         case 30: try { try decoder.decodeRepeatedMessageField(value: &_storage._definitions) }()
+        case 31: try { try decoder.decodeSingularStringField(value: &_storage._sqliteVersion) }()
+        case 32: try { try decoder.decodeSingularStringField(value: &_storage._clusterID) }()
+        case 33: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
+        case 34: try { try decoder.decodeSingularBoolField(value: &_storage._waiting) }()
         default: break
         }
       }
@@ -3415,6 +3447,18 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._definitions.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._definitions, fieldNumber: 30)
       }
+      if !_storage._sqliteVersion.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._sqliteVersion, fieldNumber: 31)
+      }
+      if !_storage._clusterID.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._clusterID, fieldNumber: 32)
+      }
+      if !_storage._warnings.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._warnings, fieldNumber: 33)
+      }
+      if _storage._waiting != false {
+        try visitor.visitSingularBoolField(value: _storage._waiting, fieldNumber: 34)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3450,6 +3494,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._removed != rhs_storage._removed {return false}
         if _storage._continuousBackup != rhs_storage._continuousBackup {return false}
         if _storage._definitions != rhs_storage._definitions {return false}
+        if _storage._sqliteVersion != rhs_storage._sqliteVersion {return false}
+        if _storage._clusterID != rhs_storage._clusterID {return false}
+        if _storage._warnings != rhs_storage._warnings {return false}
+        if _storage._waiting != rhs_storage._waiting {return false}
         return true
       }
       if !storagesAreEqual {return false}
