@@ -6,7 +6,7 @@
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
 	@echo
-	@sed -n -E 's/^([a-z-]+):.*## (.*)/\1|\2/p' Makefile | awk -F '|' '{ printf "  %-17s%s\n", $$1, $$2 }'
+	@sed -n -E 's/^([a-z-]+):.*## (.*)/\1|\2/p' Makefile | awk -F '|' '{ printf "  %-19s%s\n", $$1, $$2 }'
 	@echo
 	@echo "Start with \"make demo\". The first build takes a few minutes."
 
@@ -18,7 +18,7 @@ example: ## Run a program with typed queries while the leaders of its cluster fa
 	@scripts/install-dependencies sqlite
 	@scripts/example
 
-service: ## Run three copies of a web service, and kill their leaders under HTTP load
+service: ## Run three instances of a web service, and kill their leaders under HTTP load
 	@scripts/install-dependencies sqlite browser
 	@scripts/service
 
@@ -27,10 +27,10 @@ install: ## Install the program dqlite with shell completions (PREFIX=/usr/local
 	@scripts/install "$(or $(PREFIX),/usr/local)" "$(PROGRAM)"
 
 # DESTDIR, LIBDIR, CC, CPPFLAGS, CFLAGS, and LDFLAGS are optional.
-install-c: ## Install the client library for C, without Swift (PREFIX=/usr/local, TLS=openssl)
+install-c: ## Install the C client library, without Swift (PREFIX=/usr/local, TLS=openssl)
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
-package: ## Build tarballs and Debian packages of the program and the client for C in .build/packages
+package: ## Build tarballs and Debian packages of the program and the C client in .build/packages
 	@scripts/install-dependencies sqlite protobuf c-client openssl package
 	@scripts/package
 
@@ -97,7 +97,7 @@ crash-test: ## Repeatedly kill a node under load, and check its data (about KILL
 	@scripts/torture --nodes 1 --faults kill --without-hostile-client --minutes $$((($(or $(KILLS),200) + 19) / 20))
 
 # SEED=N, PAGES_PER_SECOND=N, and SMALL_BOUNDS=yes are optional.
-soak: ## Run a real cluster without a pause, and check that nothing keeps growing (MINUTES=10)
+soak: ## Run a real cluster continuously, and check that nothing keeps growing (MINUTES=10)
 	@scripts/install-dependencies sqlite
 	@scripts/soak --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED)) \
 	    $(if $(PAGES_PER_SECOND),--pages-per-second $(PAGES_PER_SECOND)) \
@@ -115,7 +115,7 @@ interop: ## Test the node with an unmodified go-dqlite client
 	@scripts/install-dependencies sqlite go-dqlite
 	@scripts/interop
 
-test-c: ## Test the client library for C with sanitizers, faulty servers, and failovers
+test-c: ## Test the C client library with sanitizers, faulty servers, and failovers
 	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client openssl go-dqlite
 	@scripts/test-clients c
 

@@ -13,8 +13,8 @@ extension DqliteDatabase {
     ///
     /// - Parameters:
     ///   - options: The timeout for each query, and for finding a node that can run the queries.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: Runs queries on its parameter, which is one snapshot. It can run often, so it should do nothing else.
     public func observe<Value>(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,

@@ -15,7 +15,8 @@ extension DqliteDatabase {
     /// Only the first call has an effect.
     ///
     /// - Parameters:
-    ///   - configuration: The configuration of the database, for its limit of memory.
+    ///   - configuration: The configuration of the database, for its `maximumSQLMemory`. The default reads the
+    ///     environment, so pass your configuration if you set that limit in Swift or with `.file(_:)`.
     ///   - installsLogHandler: Pass `false` if the program bootstraps swift-log itself, because a process can do that
     ///     only once. Its handler must never block.
     public static func prepareProcess(

@@ -62,8 +62,7 @@ extension DqliteError {
     package var mayPass: Bool { self.reaction(of: .program) != .fail }
 
     /// Whether the call was refused before its timeout, because more calls arrive than the database can run. Nothing
-    /// was committed. The code is that of a timeout, so ``isBusy`` holds for a write. Repeating the call at once only
-    /// adds to the overload.
+    /// was committed. For a write, ``isBusy`` is also `true`. Repeating the call at once only adds to the overload.
     public var isOverload: Bool { self.cause == .overload }
 
     /// Whether a database is damaged, and no member that responds has a good copy (rule 45).

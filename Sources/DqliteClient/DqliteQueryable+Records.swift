@@ -5,8 +5,8 @@ extension DqliteQueryable {
     ///   - query: The statement.
     ///   - type: The type of the records.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Returns: A sequence of records. The function returns as soon as the first rows arrive.
     /// - Throws: ``DqliteError``.
     public func records<Record: DqliteRecord>(

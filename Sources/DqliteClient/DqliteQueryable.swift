@@ -49,8 +49,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - query: The statement. Interpolated values become its parameters.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Returns: A sequence of rows. The function returns as soon as the first rows arrive.
     /// - Throws: ``DqliteError``.
     public func query(
@@ -68,8 +68,8 @@ extension DqliteQueryable {
     ///   - query: One statement, or several separated by semicolons. Interpolated values become the parameters.
     ///     Outside of a transaction, each statement is committed alone. To commit all or none, use a ``DqliteBatch``.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``. Its ``DqliteError/outcome-swift.property`` says whether the changes were committed.
     @discardableResult
     public func execute(
@@ -95,8 +95,8 @@ extension DqliteQueryable {
     ///   - mode: How the transaction begins.
     ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     @discardableResult
@@ -111,11 +111,13 @@ extension DqliteQueryable {
 
 /// The result of a statement.
 public struct DqliteExecuteResult: Hashable, Sendable {
-    /// The value of `sqlite3_last_insert_rowid` for the session: the row ID of its last INSERT, even if an earlier call
-    /// ran it.
+    /// The value of `sqlite3_last_insert_rowid` for the session: the row ID of its last INSERT. On a connection or in a
+    /// transaction, an earlier call may have run that INSERT. Separate calls on a `DqliteDatabase` share no session, so
+    /// the value is 0 if the call inserted no row.
     public var lastInsertRowID: Int64
     /// The value of `sqlite3_changes` for the session: the number of rows that its last INSERT, UPDATE, or DELETE
-    /// changed, even if an earlier call ran it.
+    /// changed. On a connection or in a transaction, an earlier call may have run that statement. On a
+    /// `DqliteDatabase`, the value is 0 if the call ran no such statement.
     public var changes: Int64
 
     public init(lastInsertRowID: Int64, changes: Int64) {

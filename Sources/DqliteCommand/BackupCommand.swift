@@ -10,9 +10,10 @@ struct BackupCommand: AsyncParsableCommand {
         commandName: "backup",
         abstract: "Save a database of a running cluster as a SQLite file.",
         discussion: """
-            The copy is a SQLite database with all changes that were committed when the command started. The file \
+            The backup is a SQLite database with all changes that were committed when the command started. The file \
             appears only when it is complete and has passed SQLite's integrity check, and then replaces an older one. \
-            Clients can use the database in the meantime.
+            Clients can use the database in the meantime. To load the file into a cluster, use "dqlite import", not \
+            "dqlite restore".
             """)
 
     @OptionGroup var cluster: ClusterOptions

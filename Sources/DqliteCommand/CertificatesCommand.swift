@@ -6,11 +6,11 @@ import DqliteTransport
 struct CertificatesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificates",
-        abstract: "Create an authority, and certificates for nodes and clients.",
+        abstract: "Create a certificate authority (CA), and certificates for mutual TLS.",
         discussion: """
-            Creates ca.crt and ca.key if the directory has no authority yet, and NAME.crt and NAME.key for each \
-            certificate. Give each machine ca.crt and its own two files. Keep ca.key to yourself, because its owner \
-            can issue any certificate.
+            Creates ca.crt and ca.key if the directory has no CA yet, and NAME.crt and NAME.key for each certificate. \
+            Give each machine ca.crt and its own two files. Keep ca.key secret, because anyone who has it can issue \
+            any certificate.
             """)
 
     @Argument(help: "The directory for the files.", completion: .directory)
@@ -22,22 +22,22 @@ struct CertificatesCommand: AsyncParsableCommand {
             valueName: "hosts"))
     var nodes: [String] = []
 
-    @Option(help: ArgumentHelp("The name of that certificate, if nodes do not share one.", valueName: "name"))
+    @Option(help: ArgumentHelp("The name of the --nodes certificate, if each node has its own.", valueName: "name"))
     var nodeName = "node"
 
     @Option(help: ArgumentHelp("Issue a certificate for a client. You can repeat this option.", valueName: "name"))
     var client: [String] = []
 
-    @Option(help: "The number of days for which the new certificates are valid. An authority is valid for 20 years.")
+    @Option(help: "The number of days for which the new certificates are valid. A CA is valid for 20 years.")
     var days = 730
 
     @Flag(help: "Replace the named certificates and their keys. If you name none, replace all.")
     var renew = false
 
-    @Flag(help: "Create another authority, which issues all later certificates. The earlier ones remain in ca.crt.")
+    @Flag(help: "Create a new CA, which issues all later certificates. The old CAs remain in ca.crt.")
     var newAuthority = false
 
-    @Flag(help: "Remove the earlier authorities from ca.crt.")
+    @Flag(help: "Remove the old CAs from ca.crt.")
     var dropOldAuthorities = false
 
     func validate() throws {

@@ -26,7 +26,7 @@ struct ImportCommand: AsyncParsableCommand {
             run this command for each of them before you start the node.
 
             With --all, imports the databases of a scheduled backup or of "dqlite restore --all". A data directory \
-            gets all of them or none. A running cluster gets one after the other, and the command names each.
+            gets all of them or none. A running cluster imports them one at a time, and the command prints each name.
 
             The database is checked first, and no file is created next to it. If its import fails, nothing changes.
             """)

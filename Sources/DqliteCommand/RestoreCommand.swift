@@ -5,7 +5,7 @@ import DqliteNode
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Restore databases from a continuous backup, as they were at a time.",
+        abstract: "Restore databases from a continuous backup (point-in-time recovery).",
         usage: """
             dqlite restore --from <location> [--time <time> | --moment <number>] <database> <file>
             dqlite restore --from <location> [--time <time> | --moment <number>] --all <folder>
@@ -16,7 +16,9 @@ struct RestoreCommand: AsyncParsableCommand {
         discussion: """
             The result is an ordinary SQLite database, which "dqlite import" puts into a cluster. A file appears only \
             when it has matched its digest and has passed SQLite's integrity check, and then replaces an older \
-            database. The command needs no node, and only reads the backup.
+            database. The command needs no node, and only reads the backup. To load a file from "dqlite backup" or a \
+            scheduled backup, use "dqlite import" instead. The flags and the output call a restore point a "moment", \
+            and a gap in the backup a "hole".
             """)
 
     private enum StorageSettings: SettingGroup {
@@ -30,7 +32,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     @Option(
         help:
-            "Restore the last moment that is not after this time, such as 2026-03-01T02:15:00Z. (default: the newest)",
+            "Use the last restore point at or before this time, such as 2026-03-01T02:15:00Z. (default: the newest)",
         transform: { text in
             guard let time = DqliteBackupTime(text) else {
                 throw ValidationError(
@@ -40,21 +42,22 @@ struct RestoreCommand: AsyncParsableCommand {
         })
     var time: DqliteBackupTime?
 
-    @Option(help: ArgumentHelp("Restore the moment with this number, which --moments shows.", valueName: "number"))
+    @Option(help: ArgumentHelp("Use the restore point with this number from --moments.", valueName: "number"))
     var moment: UInt64?
 
     @Option(
         name: [.customLong("history"), .long],
-        help: ArgumentHelp("The name of a history or the ID of a cluster, if --list shows several.", valueName: "name"))
+        help: ArgumentHelp(
+            "If --list shows several backup histories, the name or cluster ID of the one to use.", valueName: "name"))
     var cluster: String?
 
     @Flag(help: "Show the times that can be restored, and the databases at --time.")
     var list = false
 
-    @Flag(help: "Show the number and the time of every moment.")
+    @Flag(help: "Show the number and the time of every restore point.")
     var moments = false
 
-    @Flag(help: "Read the whole backup, and fail if a moment cannot be restored.")
+    @Flag(help: "Read the whole backup, and fail if a restore point is unusable.")
     var check = false
 
     @Option(
@@ -64,7 +67,7 @@ struct RestoreCommand: AsyncParsableCommand {
     var all: String?
 
     @Option(
-        help: "A node's settings file, for its location of the backup. (default: DQLITE_SETTINGS_FILE)",
+        help: "A node's settings file, for its backup location. (default: DQLITE_SETTINGS_FILE)",
         completion: .file())
     var settingsFile: String?
 

@@ -7,8 +7,8 @@ struct SalvageCommand: ParsableCommand {
         commandName: "salvage",
         abstract: "Save what is intact of a stopped node's databases as SQLite files.",
         discussion: """
-            Use this if no healthy copy exists. It combines the database files with the log, leaves out rows on \
-            damaged pages, and reports what is missing or could not be verified. It does not change the data \
+            Use this if no healthy replica or backup exists. It combines the database files with the log, leaves out \
+            rows on damaged pages, and reports what is missing or could not be verified. It does not change the data \
             directory. Check the files, and then pass them to "dqlite import".
 
             The exit status is 0 if nothing is known to be lost, 2 if something is, and 1 after an error.

@@ -6,9 +6,9 @@ import DqliteNode
 struct UpgradeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "upgrade",
-        abstract: "Let a cluster use the newest formats, after all nodes run a new program.",
+        abstract: "Let a cluster use the newest formats, after all nodes run a new release.",
         discussion: """
-            Afterwards, no node can be rolled back to an older program. Without this command, the cluster does the \
+            Afterwards, no node can be rolled back to an older release. Without this command, the cluster does the \
             same after --upgrade-delay. All members must be running.
             """)
 

@@ -76,7 +76,7 @@ import Testing
         let sql = "SELECT id FROM box WHERE x0 <= :x"
         let both = "\(sql);\n-- name: other :many\n-- scan: ok\n\(sql)"
         let (code, messages) = SampleSchema.generate(both, settings: "")
-        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 3\"") })
+        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 4\"") })
         let first = SampleSchema.generate(both, settings: "defaults: 1")
         #expect(first.messages == [] && first.code == code && code.contains("x: String"))
         let second = SampleSchema.generate(both, settings: "defaults: 2")

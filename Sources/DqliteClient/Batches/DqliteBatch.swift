@@ -44,8 +44,8 @@ public struct DqliteBatch: Sendable {
     ///   - query: One statement, which neither begins nor ends a transaction or a savepoint.
     ///   - changes: The number of rows that the statement itself must insert, update, or delete. With another number,
     ///     the batch fails with ``DqliteError/Code-swift.struct/unexpectedChanges``.
-    ///   - file: The file of the call, which errors of the statement name.
-    ///   - line: The line of the call, which errors of the statement name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Returns: The key for the statement's result.
     @discardableResult
     public mutating func add(

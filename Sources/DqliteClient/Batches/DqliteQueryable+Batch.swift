@@ -9,8 +9,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - batch: The statements.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``. If one statement is the cause, ``DqliteError/failedStatement`` names it, and no
     ///   statement of the batch has an effect.
     @discardableResult

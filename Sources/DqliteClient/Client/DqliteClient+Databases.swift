@@ -16,8 +16,8 @@ extension DqliteClient {
     /// - Parameters:
     ///   - name: The name of the database, which is also that of its file. The first committed write creates it.
     ///   - migrations: The migrations, for example `Migrations.all`.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError`` if the name is invalid, no leader is found within the timeout of a call, or a
     ///   migration fails.
     public func database(
@@ -71,8 +71,8 @@ extension DqliteClient {
     ///   - path: The file, which no program may be writing. It does not change.
     ///   - replacing: Whether to replace the database if it has tables. Otherwise, the call fails in that case.
     ///   - timeout: The time limit for the leader, after it has received the file.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     public func importDatabase(
         named name: String, from path: String, replacing: Bool = false, timeout: Duration = .seconds(3600),
         file: String = #fileID, line: Int = #line

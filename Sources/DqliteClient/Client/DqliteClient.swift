@@ -42,7 +42,8 @@ public final class DqliteClient: DqliteQueryable {
     /// - Parameters:
     ///   - configuration: How to find the cluster. If the configuration is invalid, every call fails.
     ///   - eventLoopGroup: The event loops for the connections.
-    ///   - logger: The logger. The client logs at the levels trace and debug.
+    ///   - logger: The logger. The client logs routine work at the levels trace and debug. It also logs notices and
+    ///     warnings, for example about migrations.
     public convenience init(
         configuration: DqliteClientConfiguration,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger

@@ -51,8 +51,8 @@ extension DqliteConnection {
     /// - Parameters:
     ///   - id: The ID of the new leader, or `nil` to let the leader choose a voter whose log is up to date.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     public func transferLeadership(
         to id: UInt64? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
@@ -116,8 +116,8 @@ extension DqliteConnection {
     /// - Parameters:
     ///   - database: The name of the database, or `nil` for the database of this connection.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     public func dump(
         _ database: String? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [DqliteFile] {

@@ -65,8 +65,8 @@ public final class DqliteConnection: DqliteQueryable {
     ///   - configuration: The configuration of the connection.
     ///   - eventLoopGroup: The event loops, one of which runs the connection.
     ///   - logger: The logger. The connection logs at the levels trace and debug.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``.
     public static func connect(
         to address: DqliteAddress, database: String,
@@ -199,8 +199,8 @@ public final class DqliteConnection: DqliteQueryable {
     ///
     /// - Parameters:
     ///   - database: The name of the database, or `nil` for the database of this connection.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     public func openSession(
         database: String? = nil, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteConnection {

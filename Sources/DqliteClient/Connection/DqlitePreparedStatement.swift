@@ -34,8 +34,8 @@ public final class DqlitePreparedStatement: Sendable {
     /// - Parameters:
     ///   - values: The parameters, in order.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``.
     public func query<each Parameter: DqliteEncodable>(
         _ values: repeat each Parameter, options: DqliteCallOptions = .defaults, file: String = #fileID,
@@ -76,8 +76,8 @@ public final class DqlitePreparedStatement: Sendable {
     /// - Parameters:
     ///   - values: The parameters, in order.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``.
     @discardableResult
     public func execute<each Parameter: DqliteEncodable>(
@@ -169,8 +169,8 @@ extension DqliteConnection {
     /// - Parameters:
     ///   - sql: One statement, with `?` for each parameter.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``.
     public func prepare(
         _ sql: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line

@@ -23,8 +23,8 @@ extension DqliteClient {
     ///   - migrations: The migrations, for example `Migrations.all`.
     ///   - timeout: The time limit for all migrations. Nodes also limit the duration of each transaction, by default to
     ///     10 minutes.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/invalidMigration`` if an applied
     ///   migration has changed or a foreign key is violated. Migrations before the failed one remain applied.
     public func migrate(

@@ -7,8 +7,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - schema: The expected schema, for example `Migrations.all.schema`.
     ///   - options: Overrides for this call.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/schemaMismatch`` if anything is missing
     ///   or differs. The message lists all differences.
     public func verifySchema(

@@ -7,8 +7,9 @@
 /// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
 /// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
 ///
-/// A result can equal the last one if the client has written while the loop was handling that one, because its rows may
-/// have been finished and added again.
+/// A result can equal the last one if the client has written while the loop was handling that one. For example, if the
+/// loop deletes a job from a queue table, and an identical job is then inserted, the loop must see the new job although
+/// the rows look the same.
 ///
 /// The sequence continues through changes of the leader. It throws the errors of the closure, and
 /// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It
@@ -64,8 +65,8 @@ extension DqliteClient {
     ///
     /// - Parameters:
     ///   - options: The timeout for each query, and for finding a node that can run the queries.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: Runs queries on its parameter, which is one snapshot. It can run often, so it should do nothing else.
     public func observe<Value>(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,

@@ -22,8 +22,8 @@ extension DqliteClient {
     ///   - mode: How the transaction begins.
     ///   - retry: When to run `body` again.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     public func withTransaction<Value>(

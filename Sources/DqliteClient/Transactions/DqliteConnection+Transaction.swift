@@ -23,8 +23,8 @@ extension DqliteConnection {
     ///   - mode: How the transaction begins.
     ///   - retry: Ignored, because a connection ends with its node.
     ///   - options: Overrides for BEGIN and COMMIT. Each statement has at least their timeout.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if BEGIN or COMMIT fails. If a statement of the
     ///   transaction caused the error, its ``DqliteError/outcome-swift.property`` is that of the whole transaction. If

@@ -9,16 +9,17 @@ extension DqliteQueryable {
     ///     writes.add("UPDATE item SET stock = \(stock - 1) WHERE id = \(item)")
     /// }
     /// ```
-    /// **The closure can run again, so only its result or its error may leave it.** If a read has changed or failed,
-    /// it runs like that of ``write(timeout:file:line:_:)``, with the write lock. So it does in a transaction, on a
-    /// ``DqliteConnection``, and with older nodes. The reads are also checked if the closure throws or writes nothing.
+    /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
+    /// If a read has changed or failed, the closure runs again with the write lock, as in
+    /// ``write(timeout:file:line:_:)``. It also holds the lock in a transaction, on a ``DqliteConnection``, and with
+    /// older nodes. The reads are also checked if the closure throws or writes nothing.
     ///
     /// The closure cannot read its own writes, so a query after the first write fails.
     ///
     /// - Parameters:
     ///   - options: Overrides for the call. The timeout applies to each query, the batch, and a run with the lock.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: Runs queries on its first parameter, and then adds statements to its second.
     /// - Returns: The result of `body`, and those of its writes.
     /// - Throws: The error that `body` throws, or ``DqliteError``.

@@ -12,8 +12,8 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
     ///   - options: Overrides for the statements that begin and end the transaction.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: The transaction's queries.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @discardableResult

@@ -8,19 +8,21 @@ extension DqliteQueryable {
     ///     try await transaction.execute("UPDATE account SET balance = balance + \(amount) WHERE id = \(to)")
     /// }
     /// ```
-    /// **The closure can run again, so only its result or its error may leave it.** It runs again if the transaction
-    /// was certainly not committed, for example because the leader has failed. Concurrent transactions share their
-    /// commits, so a run that is repeated may have read rows that never became durable.
+    /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
+    /// The closure runs again if the transaction was certainly not committed, for example because the leader has
+    /// failed. Concurrent transactions share their commits, so a run that is repeated may have read rows that never
+    /// became durable.
     ///
     /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint. There, and
     /// on a ``DqliteConnection``, `body` runs only once.
     ///
     /// - Parameters:
-    ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means that of
-    ///     the configuration. Each statement has the longer of the two.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
-    ///   - body: The statements, which run on its parameter. It must not run BEGIN, COMMIT, or ROLLBACK.
+    ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means the
+    ///     configuration's `callTimeout`. Each statement may take `timeout` or `callTimeout`, whichever is longer.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
+    ///   - body: A closure that runs statements on the `transaction` that it receives. It must not run BEGIN, COMMIT,
+    ///     or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @_disfavoredOverload @discardableResult
     public func write<Value>(
@@ -38,17 +40,18 @@ extension DqliteQueryable {
     /// ```swift
     /// let (books, sales) = try await database.read { try await ($0.countBooks(), $0.countSales()) }
     /// ```
-    /// **The closure can run again, so only its result or its error may leave it.** It holds up no writer.
+    /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
+    /// The transaction blocks no writer.
     ///
     /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. If it does
     /// something there that needs a session, such as `execute` or a batch, it runs again on the leader.
     ///
     /// - Parameters:
-    ///   - timeout: The time limit for beginning, and for all repetitions together. `nil` means that of the
-    ///     configuration. Each statement has the longer of the two.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
-    ///   - body: The queries, which run on its parameter.
+    ///   - timeout: The time limit for beginning, and for all repetitions together. `nil` means the configuration's
+    ///     `callTimeout`. Each statement may take `timeout` or `callTimeout`, whichever is longer.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
+    ///   - body: A closure that runs queries on the `transaction` that it receives.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @_disfavoredOverload @discardableResult
     public func read<Value>(

@@ -70,8 +70,8 @@ extension DqliteTransaction {
     ///   - columns: The names of the columns, one for each value of a row.
     ///   - rows: The rows, as tuples.
     ///   - options: Overrides for each statement.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``.
     public func insert<each Value: DqliteEncodable>(
         into table: String, columns: [String], rows: some Collection<(repeat each Value)>,

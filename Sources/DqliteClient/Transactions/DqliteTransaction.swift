@@ -1,5 +1,5 @@
-/// A transaction on a connection. Use it only inside the closure of `withTransaction`. Afterwards, all its functions
-/// throw.
+/// A transaction on a connection. Use it only inside the closure that receives it, for example from `write`, `read`, or
+/// `withTransaction`. Afterwards, all its functions throw.
 public struct DqliteTransaction: DqliteQueryable {
     /// How a transaction begins.
     public enum Mode: String, Hashable, Sendable {
@@ -50,8 +50,8 @@ public struct DqliteTransaction: DqliteQueryable {
     ///   - mode: Ignored, because the transaction has already begun.
     ///   - retry: Ignored, because only the whole transaction can run again.
     ///   - options: Each statement of `body` has at least the timeout of these options.
-    ///   - file: The file of the call, which errors name.
-    ///   - line: The line of the call, which errors name.
+    ///   - file: The caller's file, for error messages.
+    ///   - line: The caller's line, for error messages.
     ///   - body: The statements of the nested transaction.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     public func withTransaction<Value>(

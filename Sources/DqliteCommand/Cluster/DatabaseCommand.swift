@@ -9,10 +9,10 @@ struct DatabaseCommand: ParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "List the databases.",
-            discussion: "A terminal shows their sizes too. A pipe or a file receives one name in each line.")
+            discussion: "On a terminal, also shows their sizes. In a pipe or a file, prints one name per line.")
 
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "The form of the output.") var format = StatusFormat.table
+        @Option(help: "The output format.") var format = StatusFormat.table
         @Flag(help: "Show the sizes also in a pipe or a file, and in JSON.") var sizes = false
 
         func run() async throws {

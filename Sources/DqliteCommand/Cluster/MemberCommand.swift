@@ -15,7 +15,7 @@ struct MemberCommand: ParsableCommand {
             discussion: "AUTOMATIC says whether the cluster may change the role, to replace an absent voter.")
 
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "The form of the output.") var format = StatusFormat.table
+        @Option(help: "The output format.") var format = StatusFormat.table
 
         func run() async throws {
             let status = try await self.cluster.withCluster { try await $0.status() }

@@ -12,7 +12,7 @@ struct SessionCommand: ParsableCommand {
             discussion: "Works without a leader. The exit status is 0 if at least one member has listed its sessions.")
 
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "The form of the output. The table shortens long statements.") var format = StatusFormat.table
+        @Option(help: "The output format. The table shortens long statements.") var format = StatusFormat.table
 
         func run() async throws {
             let list = try await self.cluster.withCluster { try await $0.sessions() }

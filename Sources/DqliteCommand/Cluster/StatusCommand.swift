@@ -12,7 +12,7 @@ struct StatusCommand: AsyncParsableCommand {
 
     @OptionGroup var cluster: ClusterOptions
 
-    @Option(help: "The form of the output. JSON is one line for each status.")
+    @Option(help: "The output format. JSON is one line for each status.")
     var format = StatusFormat.table
 
     @Flag(help: "Show the status every second, until you press Ctrl-C.")

@@ -86,7 +86,7 @@ extension Setting {
     package static let extensions = Setting(
         "extension", .extensions, \.node.extensions, property: "extensions", variable: "DQLITE_EXTENSIONS",
         help: """
-            Extensions of SQLite to load, as PATH[@VERSION], separated by commas. The default version is a checksum of \
+            SQLite extensions to load, as PATH[@VERSION], separated by commas. The default version is a checksum of \
             the file.
             """)
 
@@ -168,13 +168,16 @@ extension Setting {
         "memory-limit", .size.from(128 << 10, to: .max / 4), \.node.storage.hardMemoryLimit,
         property: "storage.hardMemoryLimit",
         help: """
-            The memory limit for the pages of each database. Above it, writes wait, and the oldest read fails if it \
-            prevents the node from freeing memory.
+            The memory limit for the pages of each database, not for the whole process. Above it, writes wait, and the \
+            oldest read fails if it prevents the node from freeing memory.
             """)
 
     private static let logSize = Setting(
         "maximum-log-size", .size.from(128 << 20), \.node.storage.maximumLogSize, property: "storage.maximumLogSize",
-        help: "The log size above which lagging members lose their entries, or slow down writes while they catch up.")
+        help: """
+            The Raft log size above which the node drops entries that lagging members still need. While a member is \
+            catching up, writes slow down instead.
+            """)
 
     private static let storage: [Setting] = [
         Setting(
@@ -196,8 +199,8 @@ extension Setting {
             "early-responses", .yesOrNo, \.node.storage.earlyResponses, property: "storage.earlyResponses",
             form: .toggle,
             help: """
-                Whether the transactions of go-dqlite share their commits. Their statements can then return data that \
-                is not committed until their COMMIT or ROLLBACK has succeeded.
+                Whether transactions from go-dqlite clients use group commit. Their statements can then return data \
+                that is not committed until their COMMIT or ROLLBACK has succeeded.
                 """),
         Setting(
             "maximum-transaction-size", .size.from(64 << 10, to: EngineConfiguration.largestTransaction),
@@ -235,15 +238,16 @@ extension Setting {
         Setting(
             "batches-in-flight", .count.from(1), \.node.storage.batchesInFlight, property: "storage.batchesInFlight",
             help: """
-                The maximum number of groups of commits that a database replicates concurrently. If it is not \
-                set, up to 16 while commits are slow.
+                The maximum number of group commits that a database replicates concurrently. If it is not set, the \
+                limit rises to as many as 16 while commits are slow.
                 """),
         Setting(
             "checkpoint-pages", .count.from(1, to: 1 << 30), \.node.storage.checkpointPages,
             property: "storage.checkpointPages",
             help: """
-                The number of committed pages that a database file may lack before a checkpoint copies them there. If \
-                it is not set, a database with scattered changes waits until they need 3/8 of the memory limit.
+                The number of committed pages that can accumulate before a checkpoint writes them to the database \
+                file. If it is not set, a database with scattered changes waits until they need 3/8 of the memory \
+                limit.
                 """),
         Setting(
             "checkpoint-idle-limit", .positiveDuration, \.node.storage.checkpointIdleLimit,
@@ -310,7 +314,7 @@ extension Setting {
             help: "The maximum number of concurrent requests without a session on a connection. Further ones wait."),
         Setting(
             "handshake-timeout", .duration.from(.zero), \.node.timeouts.handshake, property: "timeouts.handshake",
-            help: "How long the node waits for the handshake of TLS and the first bytes of a connection."),
+            help: "How long the node waits for the TLS handshake and the first bytes of a connection."),
         Setting(
             "write-timeout", .duration.from(.zero), \.node.timeouts.write, property: "timeouts.write",
             help: "How long a request waits for the write lock of a database."),

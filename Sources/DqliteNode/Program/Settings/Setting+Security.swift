@@ -13,15 +13,15 @@ extension Setting {
 
     static let tlsCertificate = Setting(
         "tls-certificate", property: "tls.certificate",
-        help: "A PEM file with the certificate of this side. With it, connections are encrypted."
+        help: "A PEM file with the certificate that this node or client presents. Setting it enables TLS."
     ) { value, settings in settings.tls.certificate = value.text }
 
-    static let tlsKey = Setting("tls-key", property: "tls.key", help: "A PEM file with the key of the certificate.") {
+    static let tlsKey = Setting("tls-key", property: "tls.key", help: "A PEM file with the certificate's key.") {
         value, settings in settings.tls.key = value.text
     }
 
     static let tlsAuthority = Setting(
-        "tls-ca", property: "tls.ca", help: "A PEM file with the authorities whose certificates this side trusts."
+        "tls-ca", property: "tls.ca", help: "A PEM file with the certificate authorities (CAs) to trust."
     ) { value, settings in settings.tls.ca = value.text }
 
     private static let tlsServerName = Setting(
@@ -32,14 +32,18 @@ extension Setting {
     static let tlsMode = Setting(
         "tls-mode", .tlsMode, \.node.tlsMode, property: "tlsMode",
         help: """
-            For the move of a running cluster to TLS. With accept and use, the node also accepts plain text. With \
-            accept, its own connections use plain text.
+            Enables TLS in a running cluster in three steps. With "accept", the node accepts TLS and plain text, and \
+            connects in plain text. With "use", it accepts both, and connects with TLS. With "require", it allows only \
+            TLS.
             """)
 
     static let permissions = Setting(
         "permissions", SettingFormat.path.optional, \.node.permissionsFile, property: "permissionsFile",
         rejectsEmptyVariable: true,
-        help: "A file that says what each client may do. Without it, every client of the authority may do everything.")
+        help: """
+            A file that says what each client may do. Without it, every client with a certificate from the CA may do \
+            everything.
+            """)
 
     static let secretFile = Setting(
         "secret-file", property: "secret",
