@@ -24,7 +24,10 @@ struct ProcedureTests {
             blocks.flatMap { joined($0.code).split(separator: "\n") }
             + text.matches(of: /`(dqlite [a-z ]+ --[^`]+)`/).map(\.1)
         #expect(!commands.isEmpty)
-        for command in commands { #expect(tests.contains(command), "no test runs: \(command)") }
+        for line in commands {
+            let command = line.trimmingCharacters(in: .whitespaces)
+            #expect(tests.contains(command), "no test runs: \(command)")
+        }
     }
 
     /// Inserts rows, each of which must succeed, until a file exists. Returns their number.
