@@ -128,6 +128,16 @@ struct SwiftGuideTests {
                 try await transaction.execute("UPDATE item SET stock = stock - 1 WHERE id = \(item)")
             }
         }
+        func status(_ item: Int, as number: Int, in database: DqliteClient) async throws -> Int {
+            do {
+                try await order(item, as: number, in: database)
+                return 201
+            } catch let error as DqliteError {
+                if error.violatedConstraint == "sale.number" { return 200 }
+                if error.outcome == .unknown || error.canBeRetried { return 503 }
+                throw error
+            }
+        }
         try await self.withDatabase { database in
             try await order(1, as: 7, in: database)
             let error = await #expect(throws: DqliteError.self) { try await order(1, as: 7, in: database) }
@@ -137,6 +147,9 @@ struct SwiftGuideTests {
                 return (stock, try await transaction.value("SELECT count(*) FROM sale", as: Int.self))
             }
             #expect(stock == 4 && sales == 1)
+            let first = try await status(1, as: 8, in: database)
+            let repeated = try await status(1, as: 8, in: database)
+            #expect(first == 201 && repeated == 200)
         }
     }
 
