@@ -34,7 +34,7 @@ struct ReadGuideTests {
             try await database.execute("INSERT INTO book (title) VALUES (\(title))")
             let cookie = database.readToken.description
 
-            // In the next request, on any copy:
+            // In the next request, on any instance:
             let reader = database.reading(.local(after: DqliteReadToken(cookie)))
             let titles = try await reader.values("SELECT title FROM book", as: String.self).collect()
             #expect(titles == ["Ubik"])
