@@ -28,8 +28,8 @@ struct BackgroundGuideClusterTests {
         try await DqliteTestCluster.withDatabases(migrations: migrations, running: sendOutbox) { cluster in
             try await cluster.database(1).execute("INSERT INTO outbox (text) VALUES ('hello')")
             try await cluster.kill(cluster.leader())
-            let copy = try await cluster.database(cluster.leader())
-            for try await rows in copy.observe("SELECT id FROM outbox") where rows.isEmpty { break }
+            let instance = try await cluster.database(cluster.leader())
+            for try await rows in instance.observe("SELECT id FROM outbox") where rows.isEmpty { break }
         }
         #expect(Set(self.outbox.sent) == ["hello"])
     }
