@@ -12,7 +12,7 @@ enum Search {
     private static let library = ProcessInfo.processInfo.environment["VEC0"] ?? ""
 
     static func configure(_ configuration: inout DqliteNodeConfiguration) {
-        let regexp = DqliteFunction("regexp", isDeterministic: true) { (pattern: String, text: String) in
+        let regexp = DqliteFunction("regexp", version: 1, isDeterministic: true) { (pattern: String, text: String) in
             try Regex(pattern).firstMatch(in: text) != nil
         }
         let longest = DqliteFunction.aggregate("longest", initial: "") { (best: inout String, text: String) in
