@@ -12,6 +12,12 @@ extension Engine {
     private static let idleLimit: Duration = .seconds(60)
     /// The memory of an open file with both its views, but without pages or connections, in bytes.
     private static let fileMemory: Int = 320 << 10
+    /// Many threads open a database in each of their turns at the engine's lock. The one thread that closes databases
+    /// keeps up only if it does more in its turn.
+    private static let evictionsPerLock: Int = 32
+
+    /// A database that should close, and whether it loses its idle connections even if a client keeps it open.
+    private typealias Surplus = (database: Database, losesConnections: Bool)
 
     /// Notes that a database has been opened.
     func countOpening(_ state: inout State) {
@@ -31,7 +37,7 @@ extension Engine {
             }
             return state.databases.values.filter { !$0.isRestoring }
         }
-        var (memory, isUnfinished): (Int, Bool) = (0, false)
+        var (memory, isUnfinished, surplus): (Int, Bool, [Surplus]) = (0, false, [])
         let order = open.sorted {
             ($0.lastSeen?.nanoseconds ?? 0, $0.lastUse) > ($1.lastSeen?.nanoseconds ?? 0, $1.lastUse)
         }
@@ -44,34 +50,49 @@ extension Engine {
             let isUnwanted = memory + size > self.configuration.idleMemory || mayExpire && idleTime >= Self.idleLimit
             if !isUnwanted { memory += size }
             if isUnwanted || entry.isSurplus || position >= self.configuration.maximumIdleDatabases {
-                if self.evict(database) { isUnfinished = true } else if isUnwanted { database.closeIdleConnections() }
+                surplus.append((database, losesConnections: isUnwanted))
             } else if mayExpire {
                 isUnfinished = true
             }
         }
+        for start in stride(from: 0, to: surplus.count, by: Self.evictionsPerLock) {
+            isUnfinished = self.evict(surplus[start...].prefix(Self.evictionsPerLock)) || isUnfinished
+        }
         if isUnfinished { self.parts.sweeper.request() }
     }
 
-    /// Closes a database after its checkpoint, unless a client keeps it open. Returns `true` if that is still to come.
-    private func evict(_ database: Database) -> Bool {
-        let key = DatabaseKey(database.name)
+    /// Closes databases after their checkpoints, unless clients keep them open. Returns `true` if that is still to come
+    /// for any of them.
+    private func evict(_ surplus: ArraySlice<Surplus>) -> Bool {
         var retired: [EngineSession] = []
         defer { for session in retired { session.close {} } }
-        let remains = self.state.withLock { state -> Bool in
-            guard state.closeReason == nil, let open = state.databases[key], open.database === database,
-                !database.wasUsed.load(ordering: .relaxed), Self.retire(open, in: state, into: &retired)
-            else { return false }
-            state.databases[key]?.isSurplus = true
-            self.closeIfUnwanted(key, &state)
-            return state.databases[key] != nil
+        let areLeaving: [Bool] = self.state.withLock { state in
+            surplus.map { self.beginClosing($0.database, &state, retiring: &retired) }
         }
-        guard remains else { return false }
-        database.closeIdleConnections()
-        let (isBroken, isDue) = database.state.withLock {
-            ($0.checkpoint.isBroken, !$0.checkpoint.isFailing && !$0.checkpoint.isScheduled)
+        var isUnfinished: Bool = false
+        for ((database, losesConnections), isLeaving) in zip(surplus, areLeaving) {
+            if isLeaving || losesConnections { database.closeIdleConnections() }
+            guard isLeaving else { continue }
+            let (isBroken, isDue) = database.state.withLock {
+                ($0.checkpoint.isBroken, !$0.checkpoint.isFailing && !$0.checkpoint.isScheduled)
+            }
+            if isDue, !isBroken { database.hastenCheckpoint() }
+            if !isBroken { isUnfinished = true }
         }
-        if isDue, !isBroken { database.hastenCheckpoint() }
-        return !isBroken
+        return isUnfinished
+    }
+
+    /// Closes an unused database. Returns `true` if it has to wait for its checkpoint or for the retired sessions.
+    private func beginClosing(_ database: Database, _ state: inout State, retiring retired: inout [EngineSession])
+        -> Bool
+    {
+        let key = DatabaseKey(database.name)
+        guard state.closeReason == nil, let open = state.databases[key], open.database === database,
+            !database.wasUsed.load(ordering: .relaxed), Self.retire(open, in: state, into: &retired)
+        else { return false }
+        state.databases[key]?.isSurplus = true
+        self.closeIfUnwanted(key, &state)
+        return state.databases[key] != nil
     }
 }
 

@@ -349,10 +349,12 @@ package final class Engine: Sendable {
 
     /// Throws an error if no more databases can be created, because their number has reached the limit.
     private func checkLimit(for key: DatabaseKey) throws(EngineError) {
-        // Each database is open or has a checkpoint, so only a node near its limit has to count them.
-        if self.state.withLock({ $0.checkpoints.count + $0.databases.count }) < self.configuration.maximumDatabases {
-            return
+        // Each database is open or has a checkpoint, so only a node at its limit has to count the files.
+        let hasRoom: Bool = self.state.withLock { state in
+            let room: Int = self.configuration.maximumDatabases - state.checkpoints.count
+            return state.databases.count < room || state.databases.keys.count { state.checkpoints[$0] == nil } < room
         }
+        if hasRoom { return }
         var names = Set(try Self.files(in: self.directory))
         self.state.withLock { state in
             for open in state.databases.values where open.database.exists {
