@@ -311,7 +311,7 @@ extension Setting {
         Setting(
             "connection-stateless-requests", .count.from(1), \.node.limits.statelessRequestsPerConnection,
             property: "limits.statelessRequestsPerConnection",
-            help: "The maximum number of concurrent requests without a session on a connection. Further ones wait."),
+            help: "How many reads, and how many writes, a connection runs at once in one database without a session."),
         Setting(
             "handshake-timeout", .duration.from(.zero), \.node.timeouts.handshake, property: "timeouts.handshake",
             help: "How long the node waits for the TLS handshake and the first bytes of a connection."),
