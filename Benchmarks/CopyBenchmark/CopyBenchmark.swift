@@ -15,6 +15,7 @@ struct CopyBenchmark {
 
     static func main() async throws {
         let configuration = DqliteConfiguration.environment()
+        DqliteDatabase.prepareProcess(for: configuration, installsLogHandler: false)
         let logger = Logger(label: "copy-benchmark") { StreamLogHandler.standardError(label: $0) }
         let database = DqliteDatabase("benchmark.db", configuration: configuration, logger: logger)
         let remote = DqliteClient(

@@ -46,8 +46,8 @@ func compareWithPostgres(ctx context.Context, copy, folder string) error {
 	}
 	return withBoth(ctx, copy, folder, time.Millisecond, func(v *versus) {
 		v.onAll("Closures on all three instances / pgbench, round trips of 1 ms")
-		v.inSwift("Batch from a follower's copy / pgbench, round trips of 1 ms", "batch", 0)
-		v.inSwift("Optimistic transaction on a follower's copy / pgbench, round trips of 1 ms", "optimistic", 0)
+		v.inSwift("Batch from a follower / pgbench, round trips of 1 ms", "batch", 0)
+		v.inSwift("Optimistic transaction on a follower / pgbench, round trips of 1 ms", "optimistic", 0)
 		v.compare("The same / the batch", 16, v.swiftSide("optimistic", 16), v.swiftSide("batch", 16))
 	})
 }
@@ -78,12 +78,12 @@ func withBoth(ctx context.Context, copy, parent string, roundTrip time.Duration,
 
 func (v *versus) nearby() {
 	if isSelected("closures") {
-		v.inSwift("Closure on the leader's copy / pgbench", "closure", embedded)
-		v.inSwift("The same without shared commits", "waiting-closure", embedded)
+		v.inSwift("Closure on the leader / pgbench", "closure", embedded)
+		v.inSwift("The same without group commit", "waiting-closure", embedded)
 		v.onAll("Closures on all three instances / pgbench")
 	}
 	if isSelected("batches") {
-		v.inSwift("Batch from a follower's copy / pgbench", "batch", 0)
+		v.inSwift("Batch from a follower / pgbench", "batch", 0)
 	}
 	if isSelected("tables") {
 		v.compareSchemas()
@@ -125,7 +125,7 @@ func (v *versus) compareSchemas() {
 			return cpu, err
 		}
 	}
-	v.compare("CPU µs of the leader's copy for a closure, 500 / 5 tables", 16, sides[0], sides[1])
+	v.compare("CPU µs of the leader for a closure, 500 / 5 tables", 16, sides[0], sides[1])
 }
 
 func (v *versus) inSwift(title, work string, leader int) {
