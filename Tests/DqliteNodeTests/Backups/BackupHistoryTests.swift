@@ -106,6 +106,24 @@ import Testing
         }
     }
 
+    @Test func firstRoundOfAReplacedLeaderBeginsNoSecondHistory() async throws {
+        try await BackupSite.with { site in
+            site.state.withLock { $0.delayedRounds = [:] }
+            try await site.withCluster { cluster, client in
+                try await client.execute("CREATE TABLE t AS SELECT 1 AS n")
+                try await BackupSite.wait { site.state.withLock { $0.delayedRounds?.isEmpty == false } }
+                try await cluster.kill(cluster.leader())
+                let late = try #require(site.state.withLock { $0.delayedRounds.take() }?.min { $0.key < $1.key })
+                try await client.execute("CREATE TABLE u AS SELECT 2 AS n")
+                try await BackupSite.wait { (try? await site.restore()) != nil }
+                try await site.base.put(late.key, bytes: late.value)
+                let histories = try await DqliteBackupReader.all(in: site.settings)
+                #expect(histories.map(\.branches.count) == [1])
+                try await BackupSite.wait { try await site.objects(in: "claims").isEmpty }
+            }
+        }
+    }
+
     @Test func momentsThatACopyOfTheLocationHasMissedAreABranch() async throws {
         try await self.withNodes { node, _, path in
             try await self.merge(path + "/a", into: path + "/b")

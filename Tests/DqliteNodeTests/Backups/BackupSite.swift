@@ -24,6 +24,8 @@ final class BackupSite: DqliteBackupStorage {
         var isFull = false
         /// Returns `true` for the names that the storage does not accept.
         var refuses: @Sendable (String) -> Bool = { _ in false }
+        /// If this is not `nil`, requests to store a round fail, and a test can deliver them later.
+        var delayedRounds: [String: [UInt8]]?
         var server: ChildProcess?
     }
 
@@ -114,6 +116,12 @@ final class BackupSite: DqliteBackupStorage {
     }
 
     func put(_ name: String, bytes: [UInt8]) async throws {
+        if name.contains("/rounds/"), !name.contains(".") {
+            try self.state.withLock { state in
+                state.delayedRounds?[name] = bytes
+                if state.delayedRounds != nil { throw Fault() }
+            }
+        }
         try await self.request("put", name) { try await self.base.put(name, bytes: bytes) }
     }
     func get(_ name: String) async throws -> [UInt8]? {

@@ -8,19 +8,44 @@ import Synchronization
 
 /// Chooses the history in which the writer stores its rounds, and checks that a restore would find them (rule 76).
 extension BackupWriter {
-    /// Lists the histories of this cluster. No later leader has begun before the list was complete.
-    private func histories() async throws -> [History] {
-        let histories = try await self.storage.histories(of: self.cluster.description)
+    /// Lists the folders and the histories of this cluster. No later leader has begun before the list was complete.
+    private func list() async throws -> (folders: [History], histories: [History]) {
+        let folders: [History] = try await self.storage.folders(of: self.cluster.description)
+        let histories: [History] = try await self.storage.histories(in: folders)
+        try await self.confirmTerm()
+        return (folders, histories.filter { !$0.isSuperseded })
+    }
+
+    private func confirmTerm() async throws {
         try await self.member.driver.catchUp()
         // A follower can be current too, but it has learned the new term by then.
         guard self.member.driver.view.term == self.term else { throw CancellationError() }
-        return histories.filter { !$0.isSuperseded }
+    }
+
+    /// Chooses the folder for the first round of a location, so that all later leaders choose it too.
+    ///
+    /// A first round can arrive after the next leader has listed the location. In another folder, it would look like
+    /// the backup of a clone.
+    private func claimFolder(among folders: [History]) async throws {
+        let claimed: History? = folders.filter { !$0.claims.isEmpty }.max { $0.claims.max()! < $1.claims.max()! }
+        let names = History(label: (claimed ?? self.names).label)
+        try await self.storage.put(names.name(ofClaim: self.term.rawValue), bytes: [])
+        try await self.confirmTerm()
+        let claims: [String] = ((claimed?.claims ?? []) + [self.term.rawValue]).map(names.name(ofClaim:))
+        self.shared.withLock { ($0.names, $0.claims) = (names, claims) }
+    }
+
+    /// Deletes the claims once a round is stored. In a partial copy of the location, they would attract a new history.
+    func removeClaims() async {
+        // If this fails, they expire with the first round.
+        for name in self.shared.withLock({ exchange(&$0.claims, with: []) }) { try? await self.storage.delete(name) }
     }
 
     /// Continues the newest history that belongs to the past of this cluster, if there is one.
     func takeOver() async throws {
-        let histories = try await self.histories()
+        let (folders, histories) = try await self.list()
         defer { self.report(others: histories) }
+        if histories.isEmpty { return try await self.claimFolder(among: folders) }
         var candidates = histories.filter { $0.fork == nil }
         while let history = candidates.newest, let round = history.rounds.last {
             candidates.removeAll { $0.label == history.label }
@@ -56,7 +81,7 @@ extension BackupWriter {
     @discardableResult
     func review() async throws -> (history: History, newest: Newest, wasLeft: Bool)? {
         let newest = self.newest.current
-        let (histories, names) = (try await self.histories(), self.names)
+        let (histories, names) = (try await self.list().histories, self.names)
         self.report(others: histories)
         guard let newest else { return nil }
         let history = histories.first { $0.label == names.label } ?? names

@@ -22,6 +22,8 @@ final class BackupWriter: Sendable {
         var names: History
         /// Whether an earlier leader has begun the history.
         var isInherited: Bool = false
+        /// The names of the objects that point to the folder until it has a round.
+        var claims: [String] = []
         /// The number of the last round that this writer has begun to store, or zero.
         var attempted: UInt64 = 0
         /// A round that was the newest one, and is missing from the storage.
@@ -197,6 +199,7 @@ final class BackupWriter: Sendable {
             }
             try await self.upload(content, builder.pages, as: self.names.name(of: round))
             self.newest.change { $0 = Newest(round: round, databases: outcome.databases) }
+            await self.removeClaims()
         }
         self.shared.withLock { $0.bases = $0.bases.filter { $0.value.link.number >= shared.nextBase } }
         let isComplete = outcome.problem == nil && outcome.databases.allSatisfy { $0.incompleteSince == 0 }

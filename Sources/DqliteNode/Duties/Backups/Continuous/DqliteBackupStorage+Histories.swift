@@ -5,16 +5,21 @@ import DqliteRaft
 extension DqliteBackupStorage {
     /// Lists the histories of one cluster, or of all. Each round is in at least one of them.
     func histories(of cluster: String? = nil) async throws -> [History] {
+        try await self.histories(in: self.folders(of: cluster))
+    }
+
+    /// Lists the folders of one cluster, or of all, including those without a round.
+    func folders(of cluster: String?) async throws -> [History] {
         let folders: [String: [String]] = Dictionary(
             grouping: try await self.list(prefix: History.prefix + (cluster ?? ""))
         ) { String($0.prefix { $0 != "/" }.dropFirst(History.prefix.count)) }
+        return folders.sorted { $0.key < $1.key }.map { History(label: $0.key, names: $0.value) }
+            .filter { cluster == nil || $0.cluster == cluster }
+    }
+
+    func histories(in folders: [History]) async throws -> [History] {
         var histories: [History] = []
-        for (label, names) in folders.sorted(by: { $0.key < $1.key }) {
-            let folder = History(label: label, names: names)
-            if !folder.rounds.isEmpty, cluster ?? folder.cluster == folder.cluster {
-                histories += try await self.lines(in: folder)
-            }
-        }
+        for folder in folders where !folder.rounds.isEmpty { histories += try await self.lines(in: folder) }
         return histories
     }
 
@@ -40,7 +45,10 @@ extension DqliteBackupStorage {
 
     /// Returns `true` if a round can be from a replaced leader, whose changes the next one in a line has had too.
     private func isInPast(_ round: History.Round, of line: History) async throws -> Bool {
-        guard let next = line.rounds.first(where: { $0.term > round.term }), next.previousTerm != 0,
+        guard let next = line.rounds.first(where: { $0.term > round.term }),
+            // Only a claim leads a second beginning into a folder with a random name. Older releases begin again in
+            // the same folder whenever the location looks empty.
+            next.previousTerm != 0 || line.label != line.cluster,
             line.round(numbered: round.number)?.term != round.term
         else { return false }
         // One of them may just have expired.

@@ -47,6 +47,8 @@ struct History: Sendable {
     private(set) var oldest: UInt64 = 0
     /// For each round that ends a hole: the time from which the backup may have lacked its changes.
     private(set) var holes: [ID: DqliteBackupTime] = [:]
+    /// The terms of the leaders that have chosen this folder for the first round of the location.
+    private(set) var claims: [UInt64] = []
     /// All objects, including parts and what failures have left behind.
     private(set) var objects: (rounds: [(String, ID)], bases: [(String, ID)], marks: [(String, UInt64)]) = ([], [], [])
 
@@ -76,6 +78,9 @@ struct History: Sendable {
                 let id = ID(term: numbers[0], number: numbers[1])
                 self.objects.rounds.append((name, id))
                 if isWhole { self.holes[id] = DqliteBackupTime(milliseconds: Int64(numbers[2])) }
+            case ("claims", 1):
+                self.objects.rounds.append((name, ID(term: numbers[0], number: 0)))
+                if isWhole { self.claims.append(numbers[0]) }
             case ("oldest", 1):
                 self.objects.marks.append((name, numbers[0]))
             default: continue
@@ -170,6 +175,8 @@ struct History: Sendable {
     func name(ofHoleBefore id: ID, since: DqliteBackupTime) -> String {
         self.name(in: "holes", [id.term, id.number, UInt64(max(0, since.milliseconds))])
     }
+
+    func name(ofClaim term: UInt64) -> String { self.name(in: "claims", [term]) }
 
     func name(ofMark number: UInt64) -> String { self.name(in: "oldest", [number]) }
 
