@@ -28,7 +28,16 @@ struct Instruction {
                     opcode: opcode, p1: row.integer(2), p2: row.integer(3), p3: row.integer(4),
                     p4: opcode.usesP4 ? row.text(5) : "", p5: row.integer(6),
                     sorts: opcode == .rewind && row.text(1).hasSuffix("Sort")))
+            program[program.count - 1].moveNumberToP4()
         }
         return isComplete ? program : nil
+    }
+
+    /// Older versions of SQLite have a 64-bit constant in P4. Version 3.54 has its two halves in P1 and P3 instead.
+    private mutating func moveNumberToP4() {
+        guard self.opcode == .real || self.opcode == .int64, self.p4.isEmpty else { return }
+        let bits: UInt64 = UInt64(truncatingIfNeeded: self.p3) << 32 | UInt64(UInt32(truncatingIfNeeded: self.p1))
+        self.p4 = self.opcode == .real ? "\(Double(bitPattern: bits))" : "\(Int64(bitPattern: bits))"
+        (self.p1, self.p3) = (0, 0)
     }
 }
