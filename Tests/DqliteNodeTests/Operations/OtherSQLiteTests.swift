@@ -40,7 +40,8 @@ import Testing
             .importDatabases([("shop", path + "/shop.db")])[0].rebuilt
     }
 
-    @Test(arguments: ["(gross)", "(round(net, 2))", "(tax) WHERE round(net, 2) > 1"])
+    /// The partial index lacks rows, because the integrity check of SQLite 3.54 accepts one that has too many.
+    @Test(arguments: ["(gross)", "(round(net, 2))", "(tax) WHERE round(net, 2) <= 1"])
     func staleIndexIsNamedOrRebuilt(columns: String) async throws {
         try await withTemporaryDirectoryAsync { path in
             try self.write(path + "/shop.db", "CREATE INDEX \"by index\" ON item " + columns)
