@@ -104,9 +104,12 @@ enum Search {
 
     private static func checkTexts(_ database: DqliteClient) async throws {
         let titles = try await database.titlesMatching(pattern: "^Übung 19[89]$").collect()
-        guard titles == ["Übung 198", "Übung 199"], try await database.longestTitle().count == 10,
-            (try? await database.addArticle(title: "üBUNG 7")) == nil
-        else { throw Failure(message: "a function or the collation is wrong: \(titles)") }
+        // With these calls inside the guard, the optimizer of Swift 6.3.1 crashes; see docs/swift.md.
+        let longest = try await database.longestTitle()
+        let duplicate = try? await database.addArticle(title: "üBUNG 7")
+        guard titles == ["Übung 198", "Übung 199"], longest.count == 10, duplicate == nil else {
+            throw Failure(message: "a function or the collation is wrong: \(titles)")
+        }
     }
 
     /// A leader with another version of the module refuses its table, even after a REINDEX, and serves the others.
