@@ -16,6 +16,8 @@ struct NearestArticlesRow: DqliteRecord, Codable, Hashable {
         self.id = try row.decode()
         self.distance = try row.decode()
     }
+
+    static var dqliteColumns: [String] { ["id", "distance"] }
 }
 
 extension DqliteQueryable {
