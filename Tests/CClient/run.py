@@ -72,6 +72,10 @@ def example(name, cluster):
     return name
 
 
+def build_go(program, *files):
+    run("go", "build", "-o", program, *files, GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+
+
 def expect(actual, expected):
     assert actual == expected, f"expected {expected!r}, but got {actual!r}"
 
@@ -152,8 +156,7 @@ def test_tls(dqlite):
         expect(announced_name(in_swift + [f"--tls-server-name={name}"] * bool(name)), announced)
     with running(dqlite, *flags("node")) as cluster:
         print("secure.go")
-        run("go", "build", "-o", "secure", example("secure.go", cluster),
-            GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+        build_go("secure", example("secure.go", cluster))
         expect(run("./secure"), "1\n")
     run("make", "-s", "-C", ROOT, "install-c", f"PREFIX={os.getcwd()}/with-tls", "TLS=openssl",
         CFLAGS=" ".join(["-O2", "-Wpedantic", "-Wconversion", "-Wshadow", *WARNINGS]), PATH="/usr/bin:/bin")
@@ -243,14 +246,38 @@ def test_examples(dqlite, flags):
         expect(run(sys.executable, example("minimal.py", cluster), PYTHONPATH="generated"), "5000050000\n")
 
 
+def test_retries_in_go(dqlite):
+    print("sell.go")
+    with running(dqlite, *QUICK) as cluster:
+        def sql(text):
+            return run(dqlite, "sql", "--members", cluster.members, "--format", "csv", "go", text)
+
+        sql("CREATE TABLE sale (number UNIQUE, item); CREATE TABLE item AS SELECT 1 AS id, 0 AS stock")
+        # Each number occurs twice, as after a lost response. The first example opens the database.
+        loop = "for n := 2; ; n++ { check(sell(context.Background(), db, n/2, 1)); fmt.Println(n / 2) }"
+        notes = pathlib.Path(example("notes.go", cluster))
+        notes.write_text(notes.read_text().replace("defer db.Close()", loop))
+        build_go("sell", notes, example("sell.go", cluster))
+        with started("./sell") as program:
+            sold = int(program.stdout.readline())
+            # Each pass kills a leader.
+            for node in [*cluster.nodes.values()] * 3:
+                node.kill()
+                goal = int(sql("SELECT count(*) + 3 FROM sale").split()[-1])
+                while sold < goal:
+                    sold = int(program.stdout.readline())
+                node.start()
+        counts = sql("SELECT count(*), max(number), (SELECT -stock FROM item) FROM sale").split()[-1].split(",")
+        assert len(set(counts)) == 1 and int(counts[0]) >= sold, f"{sold} sales have left the counts {counts}"
+
+
 def test_other_languages(dqlite, python):
     with running(dqlite, *CALM) as cluster:
         for name in ["pool.py", "dbapi.py", "alchemy.py"]:
             print(name)
             expect(run(python, example(name, cluster)), "hello\n")
         print("notes.go")
-        run("go", "build", "-o", "notes", example("notes.go", cluster),
-            GO111MODULE="off", GOFLAGS="", GOPATH="/usr/share/gocode")
+        build_go("notes", example("notes.go", cluster))
         expect(run("./notes"), "hello\n")
         print("packages.py")
         run(python, HERE / "packages.py", *cluster.addresses)
@@ -263,6 +290,7 @@ def main():
         os.chdir(folder)
         if python:
             test_other_languages(dqlite, python[0])
+            test_retries_in_go(dqlite)
         else:
             test_initializers()
             test_with_sanitizers(dqlite)
