@@ -1,6 +1,12 @@
 import ArgumentParser
 import QueryGeneration
 
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
 /// `dqlite queries`, which generates typed Swift functions from SQL files without the build-tool plugin.
 struct QueriesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -66,5 +72,15 @@ struct NewMigrationCommand: ParsableCommand {
     @Option(help: "The folder that contains Migrations and Queries.")
     var folder = "."
 
-    func run() throws { print(try QueryFolder(self.folder).createMigration(self.name)) }
+    func run() throws {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: self.folder)) ?? []
+        let path: String = try QueryFolder(self.folder).createMigration(self.name)
+        print(path)
+        // This is no error, because a package without the plugin can keep its SQL files anywhere.
+        if names.contains("Package.swift"), !names.contains(where: { $0.lowercased() == "migrations" }) {
+            ErrorOutput.report(
+                "\(path): warning: the plugin reads only the migrations inside a target; "
+                    + "to create one there, add --folder Sources/TARGET")
+        }
+    }
 }

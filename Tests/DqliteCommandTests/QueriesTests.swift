@@ -21,4 +21,18 @@ struct QueriesTests {
         ])
         #expect(ended.status == 1 && ended.output == "" && ended.errors.contains(error))
     }
+
+    @Test func firstMigrationBesideTheManifestCausesAWarning() async throws {
+        let folder = FileManager.default.temporaryDirectory.appending(path: "dqlite-queries-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: folder) }
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        try Data().write(to: folder.appending(path: "Package.swift"))
+        for (target, number, warns) in [("/Sources/App", 1, false), ("", 1, true), ("", 2, false)] {
+            let ended = try await Node(folder: folder.path, address: "").run([
+                Node.program, "queries", "new-migration", "a", "--folder", folder.path + target,
+            ])
+            #expect(ended.status == 0 && ended.output == "\(folder.path + target)/Migrations/000\(number)_a.sql\n")
+            #expect(ended.errors.contains("--folder Sources/") == warns)
+        }
+    }
 }
