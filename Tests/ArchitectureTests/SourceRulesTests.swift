@@ -33,6 +33,16 @@ import Testing
         }
     }
 
+    /// See the comment at the top of `DqliteRowSequence.swift`. Only a user's optimized build shows the fault.
+    @Test func inlinableAsynchronousFunctionsNameTheirActor() throws {
+        for file in try Repository.swiftFiles(under: "Sources") where !file.contains("/Generated/") {
+            for rest in try Repository.text(of: file).components(separatedBy: "@inlinable").dropFirst() {
+                let signature = rest.prefix { $0 != "{" }
+                #expect(!signature.contains(") async") || signature.contains(": isolated "), "\(file): \(signature)")
+            }
+        }
+    }
+
     @Test func suitesAreExclusive() throws {
         for file in try Self.handwrittenFiles() where file.hasSuffix("Tests.swift") {
             let lines = try Repository.lines(of: file)

@@ -1,6 +1,9 @@
 import DqliteProtocol
 
 // Swift 6.3 crashes when it inlines some of the asynchronous functions of this file into those of a program.
+//
+// Only those with an isolated parameter may be inlinable at all. If Swift 6.3.1 specializes another one for a program,
+// it can drop the program's return to its actor before the call. The rest of the caller then runs outside that actor.
 
 /// The rows of a result, streamed in order.
 ///
@@ -69,7 +72,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         /// Returns the next row, or `nil` at the end.
         ///
         /// - Throws: ``DqliteError`` if the query fails, the connection closes, or the task is canceled.
-        @inlinable @inline(never)
+        @inline(never)
         public mutating func next() async throws(DqliteError) -> DqliteRow? {
             if let row = try self.nextHere() { return row }
             return try await self.nextReceived()
@@ -202,7 +205,7 @@ public struct DqliteDecodedRowSequence<Element>: AsyncSequence, Sendable {
         ///
         /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/decoding`` if the type cannot
         ///   represent the row.
-        @inlinable @inline(never)
+        @inline(never)
         public mutating func next() async throws(DqliteError) -> Element? {
             // Call no asynchronous function for a row that has already arrived.
             if let row = try self.rows.nextHere() { return try self.rows.decoded(row, self.decode) }
@@ -227,12 +230,15 @@ public struct DqliteDecodedRowSequence<Element>: AsyncSequence, Sendable {
     }
 
     /// Returns all values as an array.
-    @inlinable @inline(never)
+    @inline(never)
     public func collect() async throws(DqliteError) -> [Element] {
-        var iterator = self.makeAsyncIterator()
+        var rows: DqliteRowSequence.AsyncIterator = self.rows.makeAsyncIterator()
         var values: [Element] = []
-        while let value = try await iterator.next() { values.append(value) }
-        return values
+        while true {
+            while let row = try rows.nextHere() { values.append(try rows.decoded(row, self.decode)) }
+            guard let row = try await rows.nextReceived() else { return values }
+            values.append(try rows.decoded(row, self.decode))
+        }
     }
 }
 
