@@ -96,6 +96,17 @@ package enum SQLText {
     /// Returns `true` if one of the statements commits a transaction that BEGIN has opened.
     package static func mayCommit(_ sql: String) -> Bool { self.hasStatement("COMMIT", or: "END", in: sql) }
 
+    /// Returns `true` if one of the statements is a ROLLBACK of a whole transaction, and not only to a savepoint.
+    package static func hasRollback(_ sql: String) -> Bool {
+        self.withBytes(of: sql) { sql in
+            SQLStatements(sql).contains { statement in
+                statement.first.isWord("ROLLBACK", in: sql)
+                    && !SQLTokens(sql, from: statement.first.range.upperBound).prefix { $0.kind != .semicolon }
+                        .contains { $0.isWord("TO", in: sql) }
+            }
+        }
+    }
+
     /// Returns `true` if one of the statements can open a transaction.
     package static func mayBegin(_ sql: String) -> Bool { self.hasStatement("BEGIN", or: "SAVEPOINT", in: sql) }
 

@@ -1,3 +1,4 @@
+import DqliteSQL
 import Logging
 import NIOCore
 
@@ -26,7 +27,8 @@ extension DqliteClient {
     ///   - file: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/invalidMigration`` if an applied
-    ///   migration has changed or a foreign key is violated. Migrations before the failed one remain applied.
+    ///   migration has changed, a new one has a COMMIT or ROLLBACK, or a foreign key is violated. Migrations before the
+    ///   failed one remain applied.
     public func migrate(
         _ migrations: DqliteMigrations, timeout: Duration = .seconds(600), file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
@@ -151,6 +153,13 @@ extension DqliteClient {
     private func apply(
         _ migration: DqliteMigration, in transaction: DqliteTransaction, until deadline: NIODeadline
     ) async throws(DqliteError) {
+        // The transaction would seem lost, so each retry would commit the first statements again.
+        guard !SQLText.mayCommit(migration.sql), !SQLText.hasRollback(migration.sql) else {
+            throw DqliteError(
+                .invalidMigration,
+                reason: "migration \(migration.name) ends its transaction; remove BEGIN, COMMIT, END, and ROLLBACK, "
+                    + "because each migration already runs in a transaction")
+        }
         do throws(DqliteError) {
             for batch in MigrationBatches.split(migration.sql) {
                 try await transaction.execute(DqliteQuery(unsafeSQL: batch), options: self.options(until: deadline))

@@ -88,6 +88,28 @@ struct MigrationTests {
     }
 
     @Test(arguments: TestServer.ours)
+    func migrationThatEndsItsTransactionDoesNotRun(_ server: TestServer) async throws {
+        try await server.client { client in
+            var migrations = counting(to: 1)
+            for end in ["COMMIT;", "/* done */ end transaction", "COMMIT; VACUUM; BEGIN", "ROLLBACK; SELECT 'TO'"] {
+                migrations.migrations[1].sql = "INSERT INTO step VALUES (1); " + end
+                let error = await #expect(throws: DqliteError.self) {
+                    try await client.migrate(migrations, timeout: .seconds(20))
+                }
+                #expect(error?.code == .invalidMigration && error?.outcome == .notCommitted)
+                #expect(try await client.value("SELECT count(*) FROM step", as: Int.self) == 0)
+            }
+            migrations.migrations[1].sql = """
+                CREATE TRIGGER t BEFORE DELETE ON step BEGIN SELECT RAISE(ROLLBACK, '; COMMIT'); END;
+                SAVEPOINT a; INSERT INTO step VALUES (1); ROLLBACK TRANSACTION TO a; RELEASE a;
+                INSERT OR ROLLBACK INTO step VALUES (2);
+                """
+            try await client.migrate(migrations)
+            #expect(try await client.value("SELECT number FROM step", as: Int.self) == 2)
+        }
+    }
+
+    @Test(arguments: TestServer.ours)
     func rebuildingParentTableKeepsChildren(_ server: TestServer) async throws {
         let rebuild = DqliteMigration(
             "0002_require_name",
