@@ -12,17 +12,20 @@ extension DqliteError {
     /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the
     /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then.
     public var violatedConstraint: String? {
-        guard self.isConstraintViolation, let message = self.server?.message else { return nil }
+        guard self.isConstraintViolation, let server = self.server else { return nil }
+        let message: Substring = server.message.dropLast(server.reportsRollback ? ServerInfo.rollback.count : 0)
         return message.firstRange(of: " constraint failed: ").map { String(message[$0.upperBound...]) }
     }
 }
 
 extension DqliteError.ServerInfo {
+    fileprivate static let rollback: String = "; the transaction was rolled back"
+
     /// Returns `true` if SQLite has missed one of these definitions. Older nodes say that in no other way.
     func misses(_ definitions: any OwnDefinitions) -> Bool { definitions.has(missingIn: self.message) }
 
     /// Whether the node says that the error has ended the transaction. The dqlite encoding has no field for that.
-    var reportsRollback: Bool { self.message.hasSuffix("; the transaction was rolled back") }
+    var reportsRollback: Bool { self.message.hasSuffix(Self.rollback) }
 
     var causeInMessage: DqliteError.Cause? {
         let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)

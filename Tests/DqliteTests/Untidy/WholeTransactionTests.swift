@@ -32,6 +32,16 @@ struct WholeTransactionTests {
         }
     }
 
+    @Test(arguments: Route.writing) func conflictThatRollsBackNamesOnlyItsColumn(route: Route) async throws {
+        try await route.with { client, witness async throws in
+            let error = await #expect(throws: DqliteError.self) {
+                try await client.write { try await $0.execute("INSERT OR ROLLBACK INTO t VALUES (1), (1)") }
+            }
+            #expect(error?.violatedConstraint == "t.n")
+            #expect(try await witness.numbers() == [])
+        }
+    }
+
     @Test(arguments: Route.writing) func failedSavepointsSpareOtherTasks(route: Route) async throws {
         try await route.with { client, witness async throws in
             try await client.write { transaction in
