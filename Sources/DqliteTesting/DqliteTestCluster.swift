@@ -82,7 +82,9 @@ public final class DqliteTestCluster: Sendable {
         do {
             for id in 1...UInt64(count) {
                 try await cluster.start(id)
-                if program != nil { try await cluster.database(id).waitUntilReady() }
+                if program != nil {
+                    try await cluster.unlessWorkFails { try await cluster.database(id).waitUntilReady() }
+                }
             }
             try await cluster.waitUntil { status in status.servers.count { $0.role == .voter } == count }
             result = .success(try await body(cluster))
@@ -207,7 +209,7 @@ public final class DqliteTestCluster: Sendable {
             self.state.withLock { $0.deployed[id] = program }
             do {
                 try await self.start(id)
-                try await self.database(id).waitUntilReady()
+                try await self.unlessWorkFails { try await self.database(id).waitUntilReady() }
             } catch {
                 throw self.failure ?? error
             }
@@ -266,7 +268,14 @@ public final class DqliteTestCluster: Sendable {
         let node = copy?.database.node ?? DqliteNode(configuration: configuration, logger: self.logger)
         let group = copy?.group ?? ServiceGroup(services: [node], logger: self.logger)
         let task = Task { try await group.run() }
-        let bound = try await node.waitUntilReady()
+        let bound: DqliteAddress
+        do {
+            bound = try await self.unlessWorkFails { try await node.waitUntilReady() }
+        } catch {
+            task.cancel()
+            _ = await task.result
+            throw error
+        }
         self.network.setAddress(id, bound)
         self.state.withLock { ($0.nodes[id], $0.databases[id]) = ((node, group, task, bound), copy?.database) }
     }
@@ -351,6 +360,19 @@ public final class DqliteTestCluster: Sendable {
             let applied = nodes.map { $0.status?.appliedIndex }
             if Set(applied).count == 1, applied[0] ?? newest >= newest { return }
             try await self.pause()
+        }
+    }
+
+    /// Runs a wait that needs the other nodes, and ends it if the work fails on one of them.
+    private func unlessWorkFails<Value: Sendable>(
+        _ wait: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        if self.state.withLock({ $0.programs.isEmpty }) { return try await wait() }
+        return try await withThrowingTaskGroup(of: Value.self) { group in
+            group.addTask { try await wait() }
+            group.addTask { while true { try await self.pause() } }
+            defer { group.cancelAll() }
+            return try await group.next()!
         }
     }
 

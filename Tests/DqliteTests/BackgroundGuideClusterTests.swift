@@ -34,6 +34,13 @@ struct BackgroundGuideClusterTests {
         #expect(Set(self.outbox.sent) == ["hello"])
     }
 
+    @Test func errorOfTheWorkEndsTheStartOfTheCluster() async throws {
+        let error = await #expect(throws: DqliteError.self) {
+            try await DqliteTestCluster.withDatabases(running: sendOutbox) { try await $0.waitUntil { _ in false } }
+        }
+        #expect(error?.message == "no such table: outbox")
+    }
+
     @Sendable private func sendOutboxes(of database: DqliteDatabase) async throws {
         let migrations = Outbox.migrations
         try await database.whileLeading {
