@@ -314,7 +314,7 @@ struct SwiftGuideTests {
 
     @Test func importedRowsMatch() async throws {
         let conversion = """
-            -- Dates as text, with any offset.
+            -- Dates as text, in any time zone.
             UPDATE player SET joined = rtrim(rtrim(strftime('%Y-%m-%d %H:%M:%f', joined), '0'), '.')
             WHERE typeof(joined) = 'text' AND julianday(joined) NOTNULL;
 

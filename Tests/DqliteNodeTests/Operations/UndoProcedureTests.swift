@@ -33,6 +33,7 @@ struct UndoProcedureTests {
                 try cluster.start(1, 2, 3)
                 try await cluster.fill()
                 try await cluster.sql("CREATE UNIQUE INDEX by_url ON bookmark (url)")
+                try await cluster.sql("CREATE TRIGGER spelled AFTER INSERT ON Bookmark BEGIN SELECT 1; END")
                 try await cluster.run("dqlite sql --members 10.0.0.1:9001 tenant-42 'CREATE TABLE t AS SELECT 42 AS a'")
                 try await waitForDatabases(["bookmarks", "tenant-42"])
                 let before = DqliteBackupTime.now
@@ -75,12 +76,13 @@ struct UndoProcedureTests {
                     sqlite3 -readonly out.db \
                     "SELECT 'BEGIN;' || sql || ';' FROM sqlite_schema WHERE name = 'bookmark'" \
                     ".mode insert bookmark" "SELECT * FROM bookmark" ".mode list" \
-                    "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = 'bookmark' AND \
+                    "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = 'bookmark' COLLATE NOCASE AND \
                     type != 'table' AND sql NOT NULL" \
                     "SELECT 'COMMIT;'" | dqlite sql --members 10.0.0.1:9001 bookmarks
                     """)
                 try await cluster.checkData()
                 #expect(try await cluster.sql(".indexes").contains("by_url"))
+                #expect(try await cluster.sql("SELECT name FROM sqlite_schema").contains("spelled"))
                 #expect(try await cluster.sql("SELECT a FROM later").hasSuffix("kept\n"))
                 let tenant = "dqlite sql --members 10.0.0.1:9001 tenant-42 'SELECT a FROM t'"
                 #expect(try await cluster.run(tenant).hasSuffix("42\n"))
