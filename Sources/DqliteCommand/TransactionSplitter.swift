@@ -22,7 +22,7 @@ struct TransactionSplitter {
 
     /// Returns `true` if the statement rolls back the whole transaction, and not only to a savepoint.
     static func rollsBack(_ statement: ScriptStatement) -> Bool {
-        statement.keyword == "ROLLBACK" && !SQLText.words(of: statement.text).contains("to")
+        statement.keyword == "ROLLBACK" && SQLText.hasRollback(statement.text)
     }
 
     /// Returns whether the author of a statement expects a transaction to be open after it, or `nil` if the statement
