@@ -89,7 +89,9 @@ struct Torture: AsyncParsableCommand {
     /// The command that repeats this run.
     private var command: String {
         if self.upgradeFrom != nil {
-            return "VERSIONS=\(self.releasedVersion) scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
+            // Two releases can have the same format.
+            let release = ProcessInfo.processInfo.environment["VERSIONS"] ?? "\(self.releasedVersion)"
+            return "VERSIONS=\(release) scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
         }
         if self.plantDefect { return "scripts/torture --defect --seed \(self.seed)" }
         let names = Self.names(Fault.Kind.real.filter(self.faults.contains))
