@@ -5,6 +5,15 @@ import DqliteTransport
 ///
 /// ``description`` is safe to log. ``debugDescription`` contains all details, including the SQL and the node's message,
 /// which may contain data.
+///
+/// Catch it after `do throws`, because Swift 6.3 can crash on the same clause after a plain `do`:
+/// ```swift
+/// do throws {
+///     try await database.execute("INSERT INTO author (name) VALUES (\(name))")
+/// } catch let error as DqliteError where error.isUniqueViolation {
+///     throw NameIsTaken()
+/// }
+/// ```
 public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebugStringConvertible {
     /// The kind of an error.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
@@ -105,7 +114,6 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     }
 
     private struct Content {
-        var code: Code
         var outcome: Outcome
         var message: String?
         /// The part of the message that the library has worded, without values or SQL.
@@ -123,7 +131,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var end: StatementEnd?
     }
 
-    // A class keeps the size of the error at one word.
+    // A class keeps the error small.
     private final class Backing: Sendable {
         let content: Content
 
@@ -131,6 +139,10 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     }
 
     private var backing: Backing
+    // This byte must be the last stored property. If an error ends with a pointer, LLVM can merge the store of that
+    // pointer with one to the error register, and Swift 6.3 then crashes while it optimizes the program's function.
+    private let base: Code.Base
+
     private var content: Content { self.backing.content }
 
     public init(
@@ -138,9 +150,10 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         leaderHint: DqliteAddress? = nil, underlyingError: (any Error)? = nil, sql: String? = nil,
         file: String = #fileID, line: Int = #line
     ) {
+        self.base = code.base
         self.backing = Backing(
             Content(
-                code: code, outcome: outcome, message: message, server: server, leaderHint: leaderHint,
+                outcome: outcome, message: message, server: server, leaderHint: leaderHint,
                 underlyingError: underlyingError, sql: sql, file: file, line: line))
     }
 
@@ -152,14 +165,15 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         server: ServerInfo? = nil, leaderHint: DqliteAddress? = nil, underlyingError: (any Error)? = nil,
         sql: String? = nil, file: String = #fileID, line: Int = #line
     ) {
+        self.base = code.base
         self.backing = Backing(
             Content(
-                code: code, outcome: outcome, message: message ?? reason, reason: reason, server: server,
+                outcome: outcome, message: message ?? reason, reason: reason, server: server,
                 leaderHint: leaderHint, underlyingError: underlyingError, sql: sql, file: file, line: line))
     }
 
     /// The kind of the error.
-    public var code: Code { self.content.code }
+    public var code: Code { Code(base: self.base) }
     /// Whether the write was committed. A failed query that might be a write can also have the outcome `unknown`.
     public var outcome: Outcome { self.content.outcome }
     /// A human-readable description of the error, which may contain data.
