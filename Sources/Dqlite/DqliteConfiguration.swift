@@ -27,14 +27,12 @@ public struct DqliteConfiguration: Sendable {
     /// How long a planned change of the leader, or a graceful shutdown, waits for the closures of
     /// ``DqliteDatabase/whileLeading(_:)``. The cluster serves calls in the meantime.
     public var handoverTimeout: Duration = .seconds(4)
-    /// The settings of the client. The database replaces the seeds, the name, and the `callTimeout` in them. By
-    /// default, the client accepts the largest row that a node can send, and connects with the node's
-    /// ``DqliteNodeConfiguration/dial`` and ``DqliteNodeConfiguration/tls``.
-    public var client: DqliteClientConfiguration = {
-        var client = DqliteClientConfiguration(seeds: [], database: "")
-        client.connection.maximumRowSize = client.connection.maximumFrameSize
-        return client
-    }()
+    /// The settings of the client. The database replaces the seeds and the name in them. A change of their
+    /// `callTimeout` also changes ``callTimeout``. By default, the client accepts the largest row that a node can send,
+    /// and connects with the node's ``DqliteNodeConfiguration/dial`` and ``DqliteNodeConfiguration/tls``.
+    public var client: DqliteClientConfiguration = Self.defaultClient {
+        didSet { if self.client.callTimeout != oldValue.callTimeout { self.callTimeout = self.client.callTimeout } }
+    }
     /// How current the data of queries must be. By default, they are linearizable and run on the leader. With
     /// `.local`, they run on this copy. This is the same setting as in the connections of ``client``.
     public var readConsistency: DqliteCallOptions.ReadConsistency? {
@@ -45,6 +43,12 @@ public struct DqliteConfiguration: Sendable {
     var settings: NodeSettings?
     /// The reason why the configuration could not be read, or `nil`.
     var problem: String?
+
+    private static var defaultClient: DqliteClientConfiguration {
+        var client = DqliteClientConfiguration(seeds: [], database: "")
+        client.connection.maximumRowSize = client.connection.maximumFrameSize
+        return client
+    }
 
     /// Creates the configuration of a node that runs alone. It listens on a free port of the loopback interface.
     public init(dataDirectory: String = "data") {

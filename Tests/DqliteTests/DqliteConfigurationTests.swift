@@ -9,6 +9,15 @@ import Testing
 @testable import Dqlite
 
 @Suite(.exclusive) struct DqliteConfigurationTests {
+    @Test func callTimeoutCanBeSetInTheClient() {
+        var configuration = DqliteConfiguration()
+        configuration.callTimeout = .seconds(30)
+        configuration.client = DqliteClientConfiguration(seeds: [], database: "")
+        #expect(configuration.callTimeout == .seconds(30))
+        configuration.client.callTimeout = .seconds(60)
+        #expect(configuration.callTimeout == .seconds(60))
+    }
+
     @Test func nodeRunsAloneWithoutSettings() {
         let configuration = DqliteConfiguration(variables: ["PATH": "/bin"])
         #expect(configuration.problem == nil)
