@@ -61,10 +61,13 @@ extension Bool: DqliteDecodable {
 
 extension BinaryFloatingPoint where Self: DqliteDecodable {
     /// Decodes a REAL, which is rounded if the type is less precise, or an INTEGER that the type can represent exactly.
-    /// SQLite's arithmetic can return either type.
+    /// SQLite's arithmetic can return either type. A finite value that would become infinite is an error.
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Self {
         switch cell.content {
-        case .real(let value): return Self(value)
+        case .real(let value):
+            let rounded: Self = Self(value)
+            guard rounded.isFinite || !value.isFinite else { throw cell.mismatch(.outOfRange, as: Self.self) }
+            return rounded
         case .integer(let value):
             guard let exact = Self(exactly: value) else { throw cell.mismatch(.outOfRange, as: Self.self) }
             return exact
