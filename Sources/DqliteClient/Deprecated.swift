@@ -15,7 +15,7 @@ extension DqliteQuery {
 }
 
 extension DqliteQueryable {
-    @available(*, deprecated, message: "Pass the file and the line without labels.")
+    @available(*, deprecated, message: "Use the label 'fileID' instead of 'file'.")
     @_disfavoredOverload @discardableResult
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode = .immediate, options: DqliteCallOptions = .defaults, file: String = #fileID,
@@ -25,13 +25,73 @@ extension DqliteQueryable {
     }
 
     /// Always fails. It serves types that were written before the protocol had this requirement.
-    @available(*, deprecated, message: "Implement this method, for example by calling it on a 'DqliteClient'.")
+    @available(*, deprecated, message: "Implement this method. Mark both it and 'body' as 'nonisolated(nonsending)'.")
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         throw DqliteError(
-            .invalidQuery, reason: "\(Self.self) does not implement withTransaction", file: file, line: line)
+            .invalidQuery,
+            reason: "\(Self.self) does not implement withTransaction; copy its signature from DqliteQueryable, "
+                + "including nonisolated(nonsending)", file: file, line: line)
+    }
+}
+
+// Without labels, a value after the SQL is taken for the caller's file. The query is then checked here, so that the
+// value appears in no error and no span.
+extension DqliteQueryable {
+    @available(
+        *, deprecated,
+        message: "Interpolate values into the SQL, as in 'id = \\(id)'. Pass a location as 'fileID:' and 'line:'."
+    )
+    @_disfavoredOverload
+    public func query(
+        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+    ) async throws(DqliteError) -> DqliteRowSequence {
+        try query.checkValueCount()
+        return try await self.query(query, options: options, file: file, line: line)
+    }
+
+    @available(
+        *, deprecated,
+        message: "Interpolate values into the SQL, as in 'id = \\(id)'. Pass a location as 'fileID:' and 'line:'."
+    )
+    @_disfavoredOverload @discardableResult
+    public func execute(
+        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+    ) async throws(DqliteError) -> DqliteExecuteResult {
+        try query.checkValueCount()
+        return try await self.execute(query, options: options, file: file, line: line)
+    }
+
+    @available(
+        *, deprecated,
+        message: "Interpolate values into the SQL, as in 'id = \\(id)'. Pass a location as 'fileID:' and 'line:'."
+    )
+    @_disfavoredOverload @discardableResult
+    public func execute(
+        _ batch: DqliteBatch, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        try await self.execute(batch, options: options, file: file, line: line)
+    }
+
+    @available(*, deprecated, message: "Pass the caller's location with labels, as 'fileID:' and 'line:'.")
+    @_disfavoredOverload @discardableResult
+    public func withTransaction<Value>(
+        _ mode: DqliteTransaction.Mode = .immediate, retry: DqliteTransactionRetry = .never,
+        options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
+        try await self.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
+    }
+
+    @available(*, deprecated, message: "Pass the caller's location with labels, as 'fileID:' and 'line:'.")
+    @_disfavoredOverload @discardableResult
+    public func withOptimisticTransaction<Value>(
+        options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line,
+        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+    ) async throws -> (value: Value, results: DqliteBatchResults) {
+        try await self.withOptimisticTransaction(options: options, file: file, line: line, body)
     }
 }
 

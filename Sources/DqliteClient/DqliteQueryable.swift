@@ -1,4 +1,6 @@
 /// A type that runs statements: a client, a connection, or a transaction.
+///
+/// To conform a wrapper, copy the signatures of the requirements, including each `nonisolated(nonsending)`.
 public protocol DqliteQueryable: Sendable {
     /// Runs a statement and streams its rows.
     ///
@@ -25,20 +27,21 @@ public protocol DqliteQueryable: Sendable {
     /// Runs `body` in a transaction, or in a savepoint if this value is a transaction.
     ///
     /// - Throws: The error that `body` throws, or ``DqliteError``.
-    func withTransaction<Value>(
+    nonisolated(nonsending) func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
-        line: Int, _ body: (DqliteTransaction) async throws -> Value
+        line: Int, _ body: nonisolated(nonsending) (DqliteTransaction) async throws -> Value
     ) async throws -> Value
 
     /// Runs `body`, and then the writes that it has collected, as one transaction.
     ///
     /// - Throws: The error that `body` throws, or ``DqliteError``.
-    func withOptimisticTransaction<Value>(
+    nonisolated(nonsending) func withOptimisticTransaction<Value>(
         options: DqliteCallOptions, file: String, line: Int,
-        _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
+        _ body: nonisolated(nonsending) (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults)
 }
 
+// With the label `file`, these functions would be default implementations of the requirements, and call themselves.
 extension DqliteQueryable {
     /// Runs a statement and streams its rows.
     ///
@@ -49,14 +52,14 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - query: The statement. Interpolated values become its parameters.
     ///   - options: Overrides for this call.
-    ///   - file: The caller's file, for error messages.
+    ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     /// - Returns: A sequence of rows. The function returns as soon as the first rows arrive.
     /// - Throws: ``DqliteError``.
     public func query(
-        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.query(query, options: options, file: file, line: line)
+        try await self.query(query, options: options, file: fileID, line: line)
     }
 
     /// Runs one or more statements without returning rows.
@@ -68,14 +71,14 @@ extension DqliteQueryable {
     ///   - query: One statement, or several separated by semicolons. Interpolated values become the parameters.
     ///     Outside of a transaction, each statement is committed alone. To commit all or none, use a ``DqliteBatch``.
     ///   - options: Overrides for this call.
-    ///   - file: The caller's file, for error messages.
+    ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``. Its ``DqliteError/outcome-swift.property`` says whether the changes were committed.
     @discardableResult
     public func execute(
-        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+        _ query: DqliteQuery, options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.execute(query, options: options, file: file, line: line)
+        try await self.execute(query, options: options, file: fileID, line: line)
     }
 
     /// Runs `body` in a transaction. Commits the transaction if `body` returns, and rolls it back if `body` throws.
@@ -95,17 +98,17 @@ extension DqliteQueryable {
     ///   - mode: How the transaction begins.
     ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
-    ///   - file: The caller's file, for error messages.
+    ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     ///   - body: The transaction's statements. It must not run BEGIN, COMMIT, or ROLLBACK.
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     @discardableResult
     public func withTransaction<Value>(
         _ mode: DqliteTransaction.Mode = .immediate, retry: DqliteTransactionRetry = .never,
-        options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line,
+        options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
+        try await self.withTransaction(mode, retry: retry, options: options, file: fileID, line: line, body)
     }
 }
 

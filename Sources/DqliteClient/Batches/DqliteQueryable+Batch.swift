@@ -9,15 +9,15 @@ extension DqliteQueryable {
     /// - Parameters:
     ///   - batch: The statements.
     ///   - options: Overrides for this call.
-    ///   - file: The caller's file, for error messages.
+    ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``. If one statement is the cause, ``DqliteError/failedStatement`` names it, and no
     ///   statement of the batch has an effect.
     @discardableResult
     public func execute(
-        _ batch: DqliteBatch, options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line
+        _ batch: DqliteBatch, options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteBatchResults {
-        try await self.execute(batch, options: options, file: file, line: line)
+        try await self.execute(batch, options: options, file: fileID, line: line)
     }
 
     /// Runs the statements of a batch one after another in a transaction.

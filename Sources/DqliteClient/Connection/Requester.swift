@@ -380,6 +380,7 @@ extension DqliteQuery {
     func protocolForm(
         _ options: DqliteCallOptions, _ configuration: DqliteConnectionConfiguration
     ) throws(DqliteError) -> (sql: String, parameters: [Value]) {
+        try self.checkValueCount()
         let query = try self.withRightComparisons(options, configuration) ?? self
         return (query.sql, try query.bindings.protocolValues())
     }

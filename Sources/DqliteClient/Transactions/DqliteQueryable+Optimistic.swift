@@ -18,17 +18,17 @@ extension DqliteQueryable {
     ///
     /// - Parameters:
     ///   - options: Overrides for the call. The timeout applies to each query, the batch, and a run with the lock.
-    ///   - file: The caller's file, for error messages.
+    ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     ///   - body: Runs queries on its first parameter, and then adds statements to its second.
     /// - Returns: The result of `body`, and those of its writes.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @discardableResult
     public func withOptimisticTransaction<Value>(
-        options: DqliteCallOptions = .defaults, _ file: String = #fileID, _ line: Int = #line,
+        options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
-        try await self.withOptimisticTransaction(options: options, file: file, line: line, body)
+        try await self.withOptimisticTransaction(options: options, file: fileID, line: line, body)
     }
 
     /// Runs the closure of an optimistic transaction with the write lock.

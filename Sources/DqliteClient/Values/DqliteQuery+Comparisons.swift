@@ -22,8 +22,8 @@ extension DqliteQuery {
         let outline = SQLOutline(self.sql)
         guard meanings.contains(where: { outline.mayMatter($0.1) }) else { return nil }
         let adapted = AdaptedSQL(self.sql, parameters: Dictionary(meanings) { $1 })
-        // The node rejects a single statement with too many values.
-        guard values.count <= adapted.valueCount || SQLText.hasSeveralStatements(self.sql) else { return nil }
+        // The request reports a wrong number of values.
+        guard values.count == adapted.valueCount else { return nil }
         if let problem = adapted.problem { throw DqliteError(.invalidQuery, reason: problem) }
         guard let pieces = adapted.pieces else { return nil }
 
@@ -38,7 +38,7 @@ extension DqliteQuery {
                 // Without an affinity, the number leaves the other operand as it is, so its index remains usable.
                 query.sql += other?.isNumber == true ? "(+CAST(\(placeholder) AS NUMERIC))" : placeholder + " "
                 guard isNew else { continue }
-                // Like the node, take a missing value for NULL.
+                // The invalid placeholder `?0` has no value.
                 query.bindings.append(
                     other.map { .text($0.text) } ?? (values.indices.contains(index) ? values[index] : .null))
             }

@@ -37,7 +37,7 @@ struct QueryWatch {
     private func printResults(of client: DqliteClient) async throws {
         // An array of rows would lack the names of the columns if it is empty.
         var results = client.observe { snapshot in
-            let rows = try await snapshot.query(DqliteQuery(unsafeSQL: self.sql))
+            let rows = try await snapshot.query(DqliteQuery(script: self.sql))
             return (rows.columns.names, try await rows.collect())
         }
         results.hasFixedQueries = true

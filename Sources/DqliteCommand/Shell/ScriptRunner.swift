@@ -196,7 +196,7 @@ actor ScriptRunner {
     private func send(_ statement: ScriptStatement) async throws(ScriptFailure) {
         var printer: ResultPrinter?
         do {
-            let rows = try await self.connection.query(DqliteQuery(unsafeSQL: statement.text), options: Self.options)
+            let rows = try await self.connection.query(DqliteQuery(script: statement.text), options: Self.options)
             self.isUntouched = false
             if rows.columns.count > 0 {
                 printer = ResultPrinter(columns: rows.columns.names, formatter: self.formatter)
@@ -230,7 +230,7 @@ actor ScriptRunner {
             for statement in batch.statements { try await self.send(statement) }
             return
         }
-        let query = DqliteQuery(unsafeSQL: batch.sql)
+        let query = DqliteQuery(script: batch.sql)
         if try await self.session.attempt(query, at: "lines \(first.line) to \(last.line)") { return }
         for statement in batch.statements { try await self.send(statement) }
     }
@@ -250,7 +250,7 @@ actor ScriptRunner {
     }
 
     private func execute(_ sql: String) async throws(DqliteError) {
-        _ = try await self.connection.execute(DqliteQuery(unsafeSQL: sql), options: Self.options)
+        _ = try await self.connection.execute(DqliteQuery(script: sql), options: Self.options)
     }
 
     // MARK: Commands

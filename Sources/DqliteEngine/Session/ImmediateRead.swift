@@ -137,14 +137,14 @@ extension Database {
 }
 
 extension Statement {
-    /// Returns `false` if there are too many parameters, or if SQLite rejects a value.
+    /// Returns `false` if the number of values is wrong, or if SQLite rejects a value.
     fileprivate func bind(_ read: some ImmediateRead) -> Bool {
         var (count, isBound) = (0, true)
         read.bindParameters { value in
             count += 1
             isBound = isBound && count <= self.parameterCount && self.bind(copyOf: value, at: count)
         }
-        return isBound
+        return isBound && count == self.parameterCount
     }
 
     /// Reads the whole result. Returns `false` if the statement fails or its result is too large.

@@ -12,7 +12,7 @@ struct ExpressionToken {
     /// Returns the tokens of one or more statements, and the number of values that they take.
     static func all(in sql: UnsafeRawBufferPointer) -> (tokens: [ExpressionToken], valueCount: Int) {
         var (tokens, end) = ([ExpressionToken](), 0)
-        var (earlierValues, values, names) = (0, 0, [String: Int]())
+        var numbers: SQLValueNumbers = SQLValueNumbers()
         for token in SQLTokens(sql) {
             let text = token.text(in: sql)
             let space = String(decoding: sql[end..<token.range.lowerBound], as: UTF8.self)
@@ -20,15 +20,12 @@ struct ExpressionToken {
             switch token.kind {
             case .string, .blob: new.key = "'"
             case .quotedName: new.key = String(decoding: token.unquoted(in: sql), as: UTF8.self).lowercased()
-            case .semicolon: (earlierValues, values, names) = (earlierValues + values, 0, [:])
-            case .parameter:
-                let number = (text.hasPrefix("?") ? UInt16(text.dropFirst()).map(Int.init) : names[text]) ?? values + 1
-                (names[text], values, new.value) = (number, max(values, number), earlierValues + number - 1)
             default: break
             }
+            new.value = numbers.take(token, in: sql)
             tokens.append(new)
             end = token.range.upperBound
         }
-        return (tokens, earlierValues + values)
+        return (tokens, numbers.count)
     }
 }

@@ -1,0 +1,18 @@
+import DqliteSQL
+
+extension DqliteQuery {
+    /// Throws if the node would bind NULL to a placeholder without a value, or would ignore a value (rule 81).
+    func checkValueCount() throws(DqliteError) {
+        let (needed, given): (Int, Int) = (SQLText.valueCount(of: self.sql), self.bindings.count)
+        // A problem of the bindings has a more exact error.
+        guard needed != given, self.bindings.problem == nil else { return }
+        if !SQLText.hasSeveralStatements(self.sql) {
+            // The node rejects too many values for one statement, and EXPLAIN does not run its statement.
+            if given > needed || SQLText.withBytes(of: self.sql, { SQLText.begins($0, with: "EXPLAIN") }) { return }
+        }
+        throw DqliteError(
+            .invalidQuery,
+            reason: "the SQL has placeholders for \(needed) \(needed == 1 ? "value" : "values"), but the query has "
+                + #"\#(given); interpolate each value, as in "WHERE id = \(id)""#, sql: self.sql)
+    }
+}
