@@ -56,8 +56,8 @@ final class Telemetry: Sendable {
             self.metrics[operation]?.duration.recordNanoseconds(nanoseconds)
             if operation != .transaction { self.operationDuration.recordNanoseconds(nanoseconds) }
         }
-        let result = await ServiceContext.$current.withValue(span?.context ?? .current) {
-            await Self.$span.withValue(span) { () -> Result<Value, Failure> in
+        let result = await ServiceContext.$current.bind(span?.context ?? .current) {
+            await Self.$span.bind(span) { () -> Result<Value, Failure> in
                 do throws(Failure) { return .success(try await body()) } catch { return .failure(error) }
             }
         }

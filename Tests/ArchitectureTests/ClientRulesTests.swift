@@ -16,6 +16,9 @@ import Testing
 
     static let bans = [
         Ban(
+            pattern: #"\.with(Value|Span)\("#, example: "Self.$depth.withValue(1) {",
+            allowed: ["TaskLocal+Isolation.swift"], replacement: "call TaskLocal.bind, which keeps the caller's actor"),
+        Ban(
             pattern: #"\b(isAbout[A-Z]\w*|isTemporary|isResolvable|isPassing|canBeRetried)\b|\.mayPass\b"#,
             example: "if error.isTemporary {", allowed: ["DqliteError+Reaction.swift"],
             replacement: "ask DqliteError.reaction(of:), and add a Caller if none fits"),

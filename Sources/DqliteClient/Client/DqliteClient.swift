@@ -119,10 +119,17 @@ public final class DqliteClient: DqliteQueryable {
         _ body: (DqliteClient) async throws -> Value
     ) async throws -> Value {
         let client = DqliteClient(configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
-        return try await withThrowingTaskGroup(of: Void.self) { group in
-            group.addTask { await client.run() }
+        return try await client.run(during: body)
+    }
+
+    private func run<Value: Sendable>(
+        isolation: isolated (any Actor)? = #isolation, during body: (DqliteClient) async throws -> Value
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            _ = isolation  // Only this capture keeps `body` on the caller's actor (rule 82).
+            group.addTask { await self.run() }
             defer { group.cancelAll() }
-            return try await body(client)
+            return try await body(self)
         }
     }
 

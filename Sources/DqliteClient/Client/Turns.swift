@@ -49,7 +49,7 @@ final class Turns: Sendable {
     static func holding<Value>(
         writeLock: Bool = false, _ body: () async throws -> Value
     ) async -> Result<Value, any Error> {
-        await Self.$depth.withValue(Self.depth + (writeLock ? 2 : 1)) { await Result.of { try await body() } }
+        await Self.$depth.bind(Self.depth + (writeLock ? 2 : 1)) { await Result.of { try await body() } }
     }
 
     private let limit: Int

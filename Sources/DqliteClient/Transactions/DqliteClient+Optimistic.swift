@@ -40,7 +40,7 @@ extension DqliteClient {
         let state = TransactionState(on: session.link)
         let open = OpenTransaction.current + [OpenTransaction(client: self, state: state)]
         let end = await Turns.holding {
-            try await OpenTransaction.$current.withValue(open) { try await snapshot.collectWrites(of: body) }
+            try await OpenTransaction.$current.bind(open) { try await snapshot.collectWrites(of: body) }
         }
         state.finish()
         let summary = snapshot.end()

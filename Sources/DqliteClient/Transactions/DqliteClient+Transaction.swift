@@ -89,7 +89,7 @@ extension DqliteClient {
                 if options.context.kind == .write {
                     open.append(OpenTransaction(client: self, state: transaction.state))
                 }
-                let value = try await OpenTransaction.$current.withValue(open) { try await body(transaction) }
+                let value = try await OpenTransaction.$current.bind(open) { try await body(transaction) }
                 result = value
                 commit.context.write?.floor = transaction.connection.link.appliedIndex
             }

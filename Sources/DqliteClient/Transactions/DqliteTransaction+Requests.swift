@@ -93,7 +93,7 @@ extension DqliteTransaction {
         inner.scopes = Self.scopesOfTask.filter { !self.scopes.contains($0) } + self.scopes + [id]
         try await inner.open(id, savepoint, file, line)
         let end: Result<Value, any Error> = await Result.of {
-            let value: Value = try await Self.$scopesOfTask.withValue(inner.scopes) { try await body(inner) }
+            let value: Value = try await Self.$scopesOfTask.bind(inner.scopes) { try await body(inner) }
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
             return value
         }

@@ -64,7 +64,7 @@ package final class WorkerRun: Sendable {
         outer?.change { $0.loops.updateValue(nil, forKey: ObjectIdentifier(self)) }
         defer { outer?.endResult(of: ObjectIdentifier(self)) }
         return try await withThrowingTaskGroup(of: Bool?.self) { group in
-            group.addTask { try await Self.$innermost.withValue(self) { try await self.keepRunning(body) } }
+            group.addTask { try await Self.$innermost.bind(self) { try await self.keepRunning(body) } }
             group.addTask {
                 _ = await self.idle.wait(onCancel: {})
                 return nil
