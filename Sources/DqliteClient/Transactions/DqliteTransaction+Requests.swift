@@ -142,9 +142,9 @@ extension DqliteTransaction {
                 } else if undoing {
                     throw DqliteError(
                         .transactionEnded,
-                        reason: "a nested write has failed after other tasks had written within it, so the whole "
-                            + "transaction is rolled back; they wait for it only up to a second without a statement, "
-                            + "and up to their timeout in all")
+                        reason: "a nested write has failed after other tasks had read or written within it, so the "
+                            + "whole transaction is rolled back; they wait for it only up to a second without a "
+                            + "statement, and up to their timeout in all")
                 }
                 return EmptyResponse()
             }

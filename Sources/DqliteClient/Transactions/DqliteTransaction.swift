@@ -44,7 +44,8 @@ public struct DqliteTransaction: DqliteQueryable {
     /// back, and the transaction continues if its closure catches the error.
     ///
     /// The statements of other tasks wait until `body` has ended, unless it runs no statement for a second. If they
-    /// have written meanwhile, or if a write is interrupted, an error of `body` ends the whole transaction.
+    /// have written or read its changes meanwhile, or if a write is interrupted, an error of `body` ends the whole
+    /// transaction.
     ///
     /// - Parameters:
     ///   - mode: Ignored, because the transaction has already begun.

@@ -4,7 +4,8 @@ import NIOCore
 ///
 /// A *scope* is a nested `write` or `read`. Its savepoint or its `query_only` applies to the whole session, so the
 /// requests of other tasks wait for its end. If the scope sends nothing meanwhile, or does not end, it may be waiting
-/// for one of these tasks. They then run within it, and it can no longer be undone alone.
+/// for one of these tasks. They then run within it. Once they have written there, or have read its changes, it can no
+/// longer be undone alone.
 struct TransactionQueue {
     typealias ScopeID = UInt64
 
@@ -31,7 +32,11 @@ struct TransactionQueue {
         var isReadOnly: Bool = false
         /// Whether the requests of other tasks no longer wait.
         var isShared: Bool = false
-        var hasWritesOfOthers: Bool = false
+        /// Whether other tasks have written within the scope, or may have read its changes.
+        var hasDependents: Bool = false
+        var hasWrites: Bool = false
+        /// Whether a read of another task may be in flight. A write that gets its turn later can overtake it.
+        var isBeingRead: Bool = false
         /// When the scope was first seen to hold up a request.
         var blocksSince: NIODeadline?
         /// The requests for which this is the innermost open scope.
@@ -94,19 +99,30 @@ struct TransactionQueue {
         for index in others {
             guard self.scopes[index].isShared, request.onlyReads || !self.scopes[index].isReadOnly else { return false }
         }
-        for index in others where !request.onlyReads { self.scopes[index].hasWritesOfOthers = true }
+        for index in 1..<self.scopes.count { self.note(request, within: index, isOwn: !others.contains(index)) }
         (self.running, self.runsAlone) = (self.running + 1, request.runsAlone)
         return true
+    }
+
+    private mutating func note(_ request: Request, within index: Int, isOwn: Bool) {
+        if self.running == 0 { self.scopes[index].isBeingRead = false }
+        if !request.onlyReads {
+            self.scopes[index].hasWrites = true
+            if !isOwn || self.scopes[index].isBeingRead { self.scopes[index].hasDependents = true }
+        } else if !isOwn, !request.runsAlone {
+            self.scopes[index].isBeingRead = true
+            if self.scopes[index].hasWrites { self.scopes[index].hasDependents = true }
+        }
     }
 
     // MARK: Scopes
 
     mutating func open(_ id: ScopeID, isReadOnly: Bool) { self.scopes.append(Scope(id: id, isReadOnly: isReadOnly)) }
 
-    /// Returns `true` if the savepoint of a scope contains neither writes nor open savepoints of other tasks.
+    /// Returns `true` if no other task depends on the savepoint of a scope, or has an open savepoint within it.
     func isAlone(_ id: ScopeID) -> Bool {
         let innermost: Scope? = self.scopes.last { !$0.isReadOnly }
-        return innermost?.id == id && innermost?.hasWritesOfOthers == false
+        return innermost?.id == id && innermost?.hasDependents == false
     }
 
     /// Records that the closure of a scope has failed. The tasks that it has left behind now count as other tasks,
@@ -114,7 +130,7 @@ struct TransactionQueue {
     mutating func disown(_ id: ScopeID) {
         guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
         let awaitsWrite: Bool = self.scopes[index].waiting.contains { !$0.request.onlyReads && !$0.completion.isOver }
-        if awaitsWrite || !self.isAlone(id) { self.scopes[index].hasWritesOfOthers = true }
+        if awaitsWrite || !self.isAlone(id) { self.scopes[index].hasDependents = true }
     }
 
     mutating func close(_ id: ScopeID) {

@@ -82,6 +82,34 @@ struct WholeTransactionTests {
         }
     }
 
+    @Test(arguments: Route.writing, [false, true])
+    func readOfAnUndoneSavepointIsNeverCommitted(route: Route, readsChange: Bool) async throws {
+        try await route.with { client, witness async throws in
+            try await client.add(0)
+            let (start, starter) = AsyncStream.makeStream(of: Void.self)
+            do {
+                try await client.write { transaction in
+                    let balance = Task {
+                        for await _ in start {}
+                        return try await transaction.numbers()[0]
+                    }
+                    try? await transaction.write { savepoint in
+                        if readsChange { try await savepoint.execute("UPDATE t SET n = n + 100") }
+                        starter.finish()
+                        _ = try await balance.value
+                        try await savepoint.add(5)
+                        throw ProgramError()
+                    }
+                    try await transaction.execute("UPDATE t SET n = \(try await balance.value - 10)")
+                }
+                #expect(!readsChange)
+            } catch let error as DqliteError {
+                #expect(readsChange && error.code == .transactionEnded && error.outcome == .notCommitted)
+            }
+            #expect(try await witness.numbers() == (readsChange ? [0] : [-10]))
+        }
+    }
+
     @Test func nestedReadThatOutlastsAnotherStillCannotWrite() async throws {
         try await Route.ownNode.with { client, witness async throws in
             let begun = Atomic(0)
