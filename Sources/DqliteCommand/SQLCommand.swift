@@ -117,10 +117,13 @@ struct SQLCommand: AsyncParsableCommand {
         formatter: CellFormatter, _ body: (ScriptRunner) async throws -> Value
     ) async throws -> Value {
         try await self.cluster.withConnection(to: self.name) { connection in
-            try await body(
+            let value: Value = try await body(
                 ScriptRunner(
                     connection: connection, database: self.name, formatter: formatter,
                     splitsTransactions: self.splitTransactions))
+            // The runner itself reports a transaction that its input has left open.
+            await connection.close()
+            return value
         }
     }
 

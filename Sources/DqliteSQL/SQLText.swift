@@ -79,7 +79,7 @@ package enum SQLText {
     }
 
     /// Returns the first token of the first statement after its common tables.
-    private static func verb(of sql: UnsafeRawBufferPointer) -> SQLToken? {
+    static func verb(of sql: UnsafeRawBufferPointer) -> SQLToken? {
         guard let first = self.first(in: sql) else { return nil }
         guard first.isWord("WITH", in: sql) else { return first }
         var (depth, isAfterGroup) = (0, false)
@@ -97,15 +97,7 @@ package enum SQLText {
     package static func mayCommit(_ sql: String) -> Bool { self.hasStatement("COMMIT", or: "END", in: sql) }
 
     /// Returns `true` if one of the statements is a ROLLBACK of a whole transaction, and not only to a savepoint.
-    package static func hasRollback(_ sql: String) -> Bool {
-        self.withBytes(of: sql) { sql in
-            SQLStatements(sql).contains { statement in
-                statement.first.isWord("ROLLBACK", in: sql)
-                    && !SQLTokens(sql, from: statement.first.range.upperBound).prefix { $0.kind != .semicolon }
-                        .contains { $0.isWord("TO", in: sql) }
-            }
-        }
-    }
+    package static func hasRollback(_ sql: String) -> Bool { SQLTransactionStep.all(in: sql).contains(.rollback) }
 
     /// Returns `true` if one of the statements can open a transaction.
     package static func mayBegin(_ sql: String) -> Bool { self.hasStatement("BEGIN", or: "SAVEPOINT", in: sql) }

@@ -13,6 +13,8 @@ import Testing
     struct Compiled {
         var end = 0
         var parameters: Set<String> = []
+        var valueCount = 0
+        var writes = false
         var onlyReads = false
         /// The actions that the authorizer has seen, with their first arguments.
         var actions: [(code: Int32, argument: String?)] = []
@@ -56,6 +58,9 @@ import Testing
                     all.append(
                         Compiled(
                             end: rest! - start, parameters: Set(names.filter { $0.first != "?" }),
+                            valueCount: Int(sqlite3_bind_parameter_count(statement)),
+                            writes: sqlite3_stmt_readonly(statement) == 0 && sqlite3_stmt_isexplain(statement) == 0
+                                && !self.actions.contains { $0.code == SQLITE_TRANSACTION },
                             onlyReads: onlyReads, actions: self.actions))
                 }
                 return all
@@ -95,6 +100,9 @@ import Testing
             #expect(SQLText.withBytes(of: sql) { SQLStatements($0).map(\.end) } == expected.map(\.end), "\(sql)")
             #expect(SQLText.hasSeveralStatements(sql) == (expected.count > 1), "\(sql)")
             #expect(SQLText.onlyReads(sql) == (expected.map(\.onlyReads) == [true]), "\(sql)")
+            #expect(SQLText.valueCount(of: sql) == expected.map(\.valueCount).reduce(0, +), "\(sql)")
+            #expect(SQLTransactionStep.all(in: sql).count { $0 == .write } == expected.count { $0.writes }, "\(sql)")
+            #expect(SQLText.hasRollback(sql) == has(SQLITE_TRANSACTION, "ROLLBACK"), "\(sql)")
             #expect(SQLText.mayCommit(sql) == has(SQLITE_TRANSACTION, "COMMIT"), "\(sql)")
             #expect(
                 SQLText.mayBegin(sql) == (has(SQLITE_TRANSACTION, "BEGIN") || has(SQLITE_SAVEPOINT, "BEGIN")), "\(sql)")

@@ -32,6 +32,9 @@ extension DqliteConnection {
                 let checked = OptimisticBatchRequest(statements: request.statements, reads: reads)
                 return try await requester.rows(checked, options: options, origin: origin).collect()
             }
+            self.changeManualTransaction { manual in
+                for element in batch.elements where manual.mayBeOpen { manual.succeeded(element.query.sql) }
+            }
             return try batch.results(in: rows, outcome: transaction == nil ? .committed : .unknown)
         } catch {
             throw batch.located(error.at(file: file, line: line))

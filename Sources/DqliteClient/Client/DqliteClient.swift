@@ -284,6 +284,8 @@ public final class DqliteClient: DqliteQueryable {
     ///
     /// The session's requests run in order, and it has its own TEMP objects, PRAGMAs, and prepared statements. The
     /// session ends if the leader changes. The client does not retry the session's requests.
+    ///
+    /// If `body` returns while a transaction with writes is open, this function rolls it back and throws.
     public func withConnection<Value>(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,
         _ body: (DqliteConnection) async throws -> Value
@@ -300,8 +302,7 @@ public final class DqliteClient: DqliteQueryable {
         defer { self.readers.writes.endSession(in: self.configuration.database) }
         let result = await Turns.holding { try await body(session.connection) }
         if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
-        await session.connection.close()
-        return try result.get()
+        return try await session.connection.close(after: result, file, line)
     }
 
     // MARK: Deadlines and failures of the leader

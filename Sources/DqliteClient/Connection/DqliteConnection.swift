@@ -36,8 +36,7 @@ public final class DqliteConnection: DqliteQueryable {
     private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
     private let isClosed = Atomic(false)
-    /// The heartbeats for a transaction that SQL has begun.
-    let ownHeartbeats = Mutex(SessionHeartbeats())
+    let manualTransaction: Mutex<ManualTransaction> = Mutex(ManualTransaction())
 
     init(
         link: ConnectionLink, sessionID: UInt64, opened: DatabaseResponse, address: DqliteAddress, database: String,
@@ -55,7 +54,7 @@ public final class DqliteConnection: DqliteQueryable {
         self.logger = logger
     }
 
-    deinit { if self.ownHeartbeats.withLock({ $0.isOn }) { self.link.heartbeats.end() } }
+    deinit { self.changeManualTransaction { $0 = ManualTransaction() } }
 
     /// Connects to a node and opens a database.
     ///
@@ -176,6 +175,8 @@ public final class DqliteConnection: DqliteQueryable {
     }
 
     /// Connects to a node, calls `body` with the connection, and closes the connection.
+    ///
+    /// If `body` returns while a transaction with writes is open, this function rolls it back and throws.
     @discardableResult
     public static func withConnection<Value>(
         to address: DqliteAddress, database: String,
@@ -187,8 +188,7 @@ public final class DqliteConnection: DqliteQueryable {
             to: address, database: database, configuration: configuration, eventLoopGroup: eventLoopGroup,
             logger: logger, file: file, line: line)
         let result = await Result.of { try await body(connection) }
-        await connection.close()
-        return try result.get()
+        return try await connection.close(after: result, file, line)
     }
 
     /// Opens another session with the same node. The session has its own transactions, runs its statements
@@ -300,14 +300,15 @@ public final class DqliteConnection: DqliteQueryable {
     ) async throws(DqliteError) -> Value {
         try await self.link.telemetry.measure(operation, sql: query.sql, in: self.database, options, file, line) {
             options async throws(DqliteError) -> Value in
-            let ticket = transaction == nil && operation != nil ? self.expectTransaction(in: query.sql) : nil
+            let isManual: Bool = transaction == nil && operation != nil && self.sessionID != 0
+            let call = isManual ? self.changeManualTransaction { $0.begin(query.sql) } : nil
             do throws(DqliteError) {
                 if let transaction { return try await transaction.run(query, as: role, options, send) }
                 let value = try await send(self.requester)
-                if let ticket { self.endStatement(ticket, value.end) }
+                if let call { self.finish(call, query.sql, value.end) }
                 return value
             } catch {
-                if let ticket { self.endStatement(ticket, error.end) }
+                if let call { await self.finish(call, query.sql, after: error) }
                 throw error.at(file: file, line: line, sql: error.sql ?? query.sql)
             }
         }
@@ -338,7 +339,7 @@ public final class DqliteConnection: DqliteQueryable {
         return Requester(
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
-            mayBeInTransaction: self.sessionID != 0 && self.ownHeartbeats.withLock { $0.isOn },
+            mayBeInTransaction: self.sessionID != 0 && self.manualTransaction.withLock { $0.mayBeOpen },
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
             knowsResolve: self.opened.has(.resolve))
     }

@@ -40,22 +40,3 @@ final class Heartbeats: Sendable {
         }
     }
 }
-
-/// The statements of a session that needs heartbeats, because its SQL may have begun a transaction.
-struct SessionHeartbeats {
-    var isOn = false
-    private var running = 0
-    private var begun = 0
-
-    /// Returns a ticket for ``endStatement(_:)``.
-    mutating func beginStatement() -> Int {
-        (self.running, self.begun) = (self.running + 1, self.begun + 1)
-        return self.running == 1 ? self.begun : 0
-    }
-
-    /// Returns `true` if the statement ran alone. Otherwise, the node may have run another one after it.
-    mutating func endStatement(_ ticket: Int) -> Bool {
-        self.running -= 1
-        return ticket == self.begun
-    }
-}

@@ -1,5 +1,4 @@
 import DqliteProtocol
-import DqliteSQL
 import Logging
 import NIOCore
 import Synchronization
@@ -114,8 +113,12 @@ extension DqliteConnection {
             _ = try await self.send(DqliteQuery(unsafeSQL: mode.rawValue), with: self.requester, options: options)
             return nil
         } catch {
-            // The node may have run BEGIN even though no response arrived.
-            if error.server == nil, error.outcome != .notCommitted { await self.rollBack(file: file, line: line) }
+            // The node may have run BEGIN even though it was stopped, or no response arrived.
+            if error.wasStoppedOnNode || (error.server == nil && error.outcome != .notCommitted) {
+                // If the program's own transaction ended unnoticed, its next statements would be committed alone.
+                let isOwn: Bool = self.manualTransaction.withLock { !$0.mayBeOpen }
+                if isOwn { await self.rollBack(file: file, line: line) } else { await self.close() }
+            }
             throw error.with(outcome: .notCommitted).at(file: file, line: line, sql: mode.rawValue)
         }
     }
@@ -135,31 +138,9 @@ extension DqliteConnection {
     }
 
     /// The time between heartbeats, or `nil` if the node ignores them.
-    private var heartbeatInterval: TimeAmount? {
+    var heartbeatInterval: TimeAmount? {
         let milliseconds = Int64(min(self.opened.heartbeatIntervalMilliseconds, 60_000))
         return milliseconds > 0 ? .milliseconds(max(10, milliseconds)) : nil
-    }
-
-    /// Starts heartbeats if a statement may begin a transaction. Returns a ticket for ``endStatement(_:_:)`` if the
-    /// session sends heartbeats.
-    func expectTransaction(in sql: String) -> Int? {
-        guard self.sessionID != 0, let interval = self.heartbeatInterval else { return nil }
-        return self.ownHeartbeats.withLock { state in
-            if !state.isOn, SQLText.mayBegin(sql) {
-                state.isOn = true
-                self.link.heartbeats.begin(every: interval)
-            }
-            return state.isOn ? state.beginStatement() : nil
-        }
-    }
-
-    /// Ends these heartbeats if the node says that the session has no transaction. Older nodes never do.
-    func endStatement(_ ticket: Int, _ end: StatementEnd?) {
-        self.ownHeartbeats.withLock { state in
-            guard state.endStatement(ticket), end?.inTransaction == false else { return }
-            state.isOn = false
-            self.link.heartbeats.end()
-        }
     }
 
     /// Returns the error to throw after the closure of a transaction has thrown `error`.

@@ -1,0 +1,69 @@
+import DqliteProtocol
+import DqliteSQL
+import Synchronization
+
+/// Transactions that the program begins with its own SQL (rule 71).
+extension DqliteConnection {
+    /// Changes what is known about the transaction, and sends heartbeats for as long as it may be open.
+    func changeManualTransaction<Value: Sendable>(_ body: (inout ManualTransaction) -> Value) -> Value {
+        self.manualTransaction.withLock { transaction in
+            let wasOpen: Bool = transaction.mayBeOpen
+            let value: Value = body(&transaction)
+            if transaction.mayBeOpen != wasOpen, let interval = self.heartbeatInterval {
+                if wasOpen { self.link.heartbeats.end() } else { self.link.heartbeats.begin(every: interval) }
+            }
+            return value
+        }
+    }
+
+    func finish(_ call: ManualTransaction.Call, _ sql: String, _ end: StatementEnd?) {
+        self.changeManualTransaction { transaction in
+            transaction.succeeded(sql)
+            transaction.end(call, isOpen: end?.inTransaction)
+        }
+    }
+
+    /// Records a failed call. If it was stopped, the program cannot know whether it has begun a transaction, which
+    /// would swallow the next writes. Such a transaction is therefore rolled back.
+    func finish(_ call: ManualTransaction.Call, _ sql: String, after error: DqliteError) async {
+        var isOpen: Bool? = error.end?.inTransaction ?? (error.server?.reportsRollback == true ? false : nil)
+        if isOpen != false, error.wasStoppedOnNode, self.manualTransaction.withLock({ $0.belongs(to: call) }) {
+            await self.rollBack(file: error.file, line: error.line)
+            isOpen = false
+        }
+        self.changeManualTransaction { transaction in
+            transaction.failed(sql, mayHaveRun: error.wasStoppedOnNode || SQLText.hasSeveralStatements(sql))
+            transaction.end(call, isOpen: isOpen)
+        }
+    }
+
+    /// Closes the connection after the closure of `withConnection`, and returns the closure's result. Throws instead if
+    /// the closure has succeeded, but has left writes in an open transaction.
+    func close<Value>(after result: Result<Value, any Error>, _ file: String, _ line: Int) async throws -> Value {
+        var result: Result<Value, any Error> = result
+        if case .success = result, self.manualTransaction.withLock({ $0.hasWrites }), (try? self.checkOpen()) != nil,
+            case let failure = await self.rollBack(file: file, line: line),
+            // ROLLBACK has this error if no transaction is open.
+            failure?.server?.extendedResultCode != FailureCode.error
+        {
+            result = .failure(
+                DqliteError(
+                    .transactionEnded, outcome: failure == nil ? .notCommitted : .unknown,
+                    reason: "the closure has left writes in an open transaction, which is now rolled back; run COMMIT "
+                        + "or ROLLBACK before it returns, or use write", underlyingError: failure, file: file,
+                    line: line))
+        }
+        await self.close()
+        return try result.get()
+    }
+}
+
+extension DqliteError {
+    /// Whether a timeout or a cancellation has ended a request that was already sent.
+    var wasStoppedOnNode: Bool {
+        guard let server = self.server else {
+            return (self.code == .cancelled || self.code == .deadlineExceeded) && self.outcome != .notCommitted
+        }
+        return server.extendedResultCode == FailureCode.interrupted
+    }
+}

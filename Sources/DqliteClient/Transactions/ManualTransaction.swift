@@ -1,0 +1,63 @@
+import DqliteSQL
+
+/// Follows a transaction that the program's own SQL has begun on a connection.
+///
+/// The node's word counts if it gives one, which it cannot with the dqlite encoding. In doubt, the transaction is open.
+struct ManualTransaction {
+    struct Call {
+        fileprivate let number: Int?
+        fileprivate let foundNoTransaction: Bool
+    }
+
+    /// The BEGIN and the savepoints that are open.
+    private var levels: [SQLTransactionStep] = [] {
+        didSet { if self.levels.isEmpty { self.hasWrites = false } }
+    }
+    /// Whether a write has succeeded in the transaction, and the program has not tried to end it since.
+    private(set) var hasWrites: Bool = false
+    private var running: Int = 0
+    private var begun: Int = 0
+
+    var mayBeOpen: Bool { self.running > 0 || !self.levels.isEmpty }
+
+    /// Returns `nil` if a call has nothing to do with a transaction. Otherwise, report its end.
+    mutating func begin(_ sql: String) -> Call? {
+        let wasOpen: Bool = self.mayBeOpen
+        guard wasOpen || SQLText.mayBegin(sql) else { return nil }
+        (self.running, self.begun) = (self.running + 1, self.begun + 1)
+        return Call(number: self.running == 1 ? self.begun : nil, foundNoTransaction: !wasOpen)
+    }
+
+    /// Returns `true` if an open transaction can only be that of this call.
+    func belongs(to call: Call) -> Bool { call.foundNoTransaction && call.number == self.begun }
+
+    /// Records statements that have succeeded.
+    mutating func succeeded(_ sql: String) {
+        for step in SQLTransactionStep.all(in: sql) {
+            switch step {
+            case .begin: (self.levels, self.hasWrites) = ([step], false)
+            case .savepoint: self.levels.append(step)
+            case .release(let name):
+                if let index = self.levels.lastIndex(of: .savepoint(name)) { self.levels.removeSubrange(index...) }
+            case .commit, .rollback: self.levels = []
+            case .write: self.hasWrites = !self.levels.isEmpty
+            }
+        }
+    }
+
+    /// Records a call that has failed.
+    ///
+    /// - Parameter mayHaveRun: Whether any of its statements may have had an effect.
+    mutating func failed(_ sql: String, mayHaveRun: Bool) {
+        if SQLText.mayCommit(sql) || SQLText.hasRollback(sql) { self.hasWrites = false }
+        if mayHaveRun, SQLText.mayBegin(sql) { self.levels = [.begin] }
+    }
+
+    /// - Parameter isOpen: Whether the session had a transaction after the call, or `nil` if the node has not said so.
+    mutating func end(_ call: Call, isOpen: Bool?) {
+        self.running -= 1
+        // Unless the call ran alone, the node may have run another one after it.
+        guard let isOpen = call.number == self.begun ? isOpen : true else { return }
+        if !isOpen { self.levels = [] } else if self.levels.isEmpty { self.levels = [.begin] }
+    }
+}

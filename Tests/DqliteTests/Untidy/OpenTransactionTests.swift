@@ -1,0 +1,73 @@
+import Dqlite
+import TestTraits
+import Testing
+
+/// A transaction that SQL has begun on a connection loses no writes silently (rule 71).
+@Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
+struct OpenTransactionTests {
+    /// Runs each query as a call of one session, and ignores their errors.
+    private func run(_ calls: [DqliteQuery], on client: DqliteClient) async throws {
+        try await client.withConnection { connection in for call in calls { _ = try? await connection.execute(call) } }
+    }
+
+    @Test(arguments: Route.writing) func discardedWritesAreAnError(route: Route) async throws {
+        let sessions: [[DqliteQuery]] = [
+            ["BEGIN", "INSERT INTO t VALUES (1)", "SELECT 1"], ["BEGIN; COMMIT; BEGIN; INSERT INTO t VALUES (1)"],
+            ["SAVEPOINT a", "CREATE TABLE u (n)", "SAVEPOINT b", "ROLLBACK TO b", "RELEASE b"],
+            ["BEGIN", "PRAGMA main.user_version = 7"], ["BEGIN; NO; COMMIT", "INSERT INTO t VALUES (1)"],
+            ["BEGIN", "WITH s AS (SELECT 1) INSERT INTO t SELECT * FROM s", "BEGIN"],
+        ]
+        try await route.with { client, witness async throws in
+            for calls in sessions {
+                let error = await #expect(throws: DqliteError.self, "\(calls)") {
+                    try await self.run(calls, on: client)
+                }
+                #expect(error?.code == .transactionEnded && error?.outcome == .notCommitted)
+            }
+            await #expect(throws: DqliteError.self) {
+                try await client.withConnection { connection in
+                    try await connection.execute("BEGIN")
+                    var batch = DqliteBatch()
+                    batch.add("SELECT 1")
+                    batch.add("INSERT INTO t VALUES (1)")
+                    try await connection.execute(batch)
+                }
+            }
+            #expect(try await witness.numbers() == [])
+        }
+    }
+
+    @Test(arguments: Route.writing) func transactionThatHasOnlyReadIsNoError(route: Route) async throws {
+        let sessions: [[DqliteQuery]] = [
+            ["BEGIN IMMEDIATE", "SELECT * FROM t", "PRAGMA table_info(t)", "PRAGMA user_version"],
+            ["INSERT INTO t VALUES (1); BEGIN"], ["BEGIN", "INSERT INTO t VALUES (2)", "COMMIT; BEGIN"],
+            ["SAVEPOINT a", "INSERT INTO t VALUES (3)", "RELEASE a"], ["BEGIN", "INSERT INTO t VALUES (1)"],
+            ["BEGIN", "INSERT INTO t VALUES (9)", "INSERT OR ROLLBACK INTO t VALUES (1)"],
+            ["SAVEPOINT a; INSERT INTO t VALUES (4); RELEASE SAVEPOINT \"A\"; SAVEPOINT a"],
+        ]
+        try await route.with { client, witness async throws in
+            for calls in sessions { try await self.run(calls, on: client) }
+            #expect(try await witness.numbers() == [1, 2, 3, 4])
+        }
+    }
+
+    @Test(arguments: Route.writing) func callThatTimesOutEndsOnlyItsOwnTransaction(route: Route) async throws {
+        let short = DqliteCallOptions(timeout: .milliseconds(50))
+        try await route.with { client, witness async throws in
+            try await client.withConnection { connection in
+                await #expect(throws: DqliteError.self) {
+                    try await connection.execute("BEGIN IMMEDIATE; SELECT pause(1) FROM wide", options: short)
+                }
+                try await connection.add(1)
+                #expect(try await witness.numbers() == [1])
+
+                try await connection.execute("BEGIN; INSERT INTO t VALUES (2)")
+                await #expect(throws: DqliteError.self) {
+                    try await connection.execute("SAVEPOINT a; SELECT pause(1) FROM wide", options: short)
+                }
+                try await connection.execute("COMMIT")
+            }
+            #expect(try await witness.numbers() == [1, 2])
+        }
+    }
+}
