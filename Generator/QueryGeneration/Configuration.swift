@@ -2,7 +2,7 @@
 ///
 /// Each line is a setting, and `#` starts a comment:
 /// ```
-/// defaults: 4
+/// defaults: 5
 /// access: public
 /// import: Money
 /// type: DATETIME Date unix-seconds
@@ -188,7 +188,7 @@ struct Configuration {
     }
 
     private static let examples = [
-        "access": "public", "defaults": "4", "import": "MODULE", "rows": "conforming",
+        "access": "public", "defaults": "5", "import": "MODULE", "rows": "conforming",
         "type": "DECLARED_TYPE SWIFT_TYPE", "table": "TABLE SWIFT_TYPE", "dropped": "TRIGGER_OR_INDEX",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",

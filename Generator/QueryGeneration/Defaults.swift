@@ -9,6 +9,8 @@ enum Defaults: String, CaseIterable, Comparable {
     case third = "3"
     /// Gives each table one struct, and `DATE` the type `DqliteDay`. It infers the same as the third.
     case fourth = "4"
+    /// Has the types of the fourth. Its functions have plain `throws`, and its code suits any settings of the target.
+    case fifth = "5"
 
     static func < (left: Defaults, right: Defaults) -> Bool { left.rawValue < right.rawValue }
 }

@@ -145,14 +145,14 @@ package struct QueryGeneration: Sendable {
         for function in functions { RowCode(function, settings)?.write(&file) }
         guard !functions.isEmpty else { return file.text }
         file.line()
-        file.block("extension DqliteQueryable") { file in
+        file.block("\(file.isolation)extension DqliteQueryable") { file in
             for (index, function) in functions.enumerated() {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).write(&file)
             }
         }
         file.line()
-        file.block("extension DqliteBatch") { file in
+        file.block("\(file.isolation)extension DqliteBatch") { file in
             for (index, function) in functions.enumerated() {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).writeForBatch(&file)

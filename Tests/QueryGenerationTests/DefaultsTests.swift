@@ -76,13 +76,13 @@ import Testing
         let sql = "SELECT id FROM box WHERE x0 <= :x"
         let both = "\(sql);\n-- name: other :many\n-- scan: ok\n\(sql)"
         let (code, messages) = SampleSchema.generate(both, settings: "")
-        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 4\"") })
+        #expect(messages.count == 1 && messages.allSatisfy { $0.contains("warning: add \"defaults: 5\"") })
         let first = SampleSchema.generate(both, settings: "defaults: 1")
         #expect(first.messages == [] && first.code == code && code.contains("x: String"))
         let second = SampleSchema.generate(both, settings: "defaults: 2")
         #expect(second.messages == [] && second.code.contains("x: Double"))
         #expect(SampleSchema.generate("SELECT title FROM book", settings: "").messages == [])
-        #expect(SampleSchema.generate(sql, settings: "defaults: 5").messages.joined().contains("one of 1, 2, 3, 4"))
+        #expect(SampleSchema.generate(sql, settings: "defaults: 6").messages.joined().contains("one of 1, 2, 3, 4, 5"))
     }
 
     @Test func lineRemovesDeprecatedFormsAndAddsConformances() {

@@ -72,8 +72,8 @@ struct ColumnEnum {
 
     func write(_ file: inout SwiftFile, _ access: String) {
         file.line()
-        file.block("\(access)enum \(self.name): \(self.rawType), CaseIterable, Codable, DqliteCodable") {
-            file in
+        let head: String = "\(access)\(file.isolation)enum \(self.name)"
+        file.block("\(head): \(self.rawType), CaseIterable, Codable, DqliteCodable") { file in
             for (name, value) in self.cases {
                 let isSame = value == "\"\(name)\""
                 file.line("case \(SwiftName.escaped(name))\(isSame ? "" : " = \(value)")")

@@ -70,7 +70,9 @@ struct FunctionCode {
             file.line("options \(options): DqliteCallOptions = .defaults,")
             file.line("file \(source): String = #fileID, line \(line): Int = #line")
         }
-        file.block(") async throws(DqliteError)\(result.isEmpty ? "" : " -> " + result)") { file in
+        // Swift 6.3 crashes on several ordinary ways to catch a typed error.
+        let effects: String = self.settings.defaults ?? .first >= .fifth ? "throws" : "throws(DqliteError)"
+        file.block(") async \(effects)\(result.isEmpty ? "" : " -> " + result)") { file in
             let query = self.free("query")
             self.writeQuery(query, &file)
             self.writeCall(query, "options: \(options), file: \(source), line: \(line)", &file)

@@ -104,7 +104,7 @@ struct RowCode {
         for type in self.groups.map({ "\(generic).\(Self.type(ofGroup: $0))" }) + [generic] {
             for conformance in (self.isCodable ? ["Decodable", "Encodable"] : []) + ["Equatable", "Hashable"] {
                 let conditions = names.map { "\($0): \(conformance)" }.joined(separator: ", ")
-                file.line("extension \(type): \(conformance) where \(conditions) {}")
+                file.line("\(file.isolation)extension \(type): \(conformance) where \(conditions) {}")
             }
         }
     }
@@ -113,7 +113,8 @@ struct RowCode {
         guard self.isTable, let id = self.columns.first(where: { $0.name == "id" }) else { return }
         let condition: String = self.isKnown(id.type) ? "" : " where \(id.type.name): Hashable"
         if self.arguments.isEmpty { file.line() }
-        file.line("extension \(self.name)\(self.arguments.isEmpty ? "" : "Of"): Identifiable\(condition) {}")
+        file.line(
+            "\(file.isolation)extension \(self.name)\(self.arguments.isEmpty ? "" : "Of"): Identifiable\(condition) {}")
     }
 
     private func writeStruct(_ head: String, group: String?, _ file: inout SwiftFile) {
@@ -130,7 +131,7 @@ struct RowCode {
                 properties.append((SwiftName.escaped(column.name), column.type.spelled, value ?? "row.decode()"))
             }
         }
-        file.block("\(self.access)struct \(head): \(self.conformances)") { file in
+        file.block("\(self.access)\(file.isolation)struct \(head): \(self.conformances)") { file in
             for inner in group == nil ? self.groups : [] {
                 self.writeStruct(Self.type(ofGroup: inner), group: inner, &file)
                 file.line()

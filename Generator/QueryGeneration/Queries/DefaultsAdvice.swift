@@ -1,6 +1,6 @@
-/// Suggests the line `defaults: 4` at the first statement whose function it would improve.
+/// Suggests the line `defaults: 5` at the first statement whose function it would improve.
 struct DefaultsAdvice {
-    /// An analyzer with the improved type inference, which defaults 3 and 4 share, or `nil` if no advice is due.
+    /// An analyzer with the improved type inference, which defaults 3 to 5 share, or `nil` if no advice is due.
     private var analyzer: QueryAnalyzer?
 
     init(_ settings: Configuration, _ analyzer: QueryAnalyzer) {
@@ -15,7 +15,7 @@ struct DefaultsAdvice {
         self.analyzer = nil
         diagnostics.warning(
             query.sql.file, query.nameOffset,
-            "add \"defaults: 4\" to queries.conf for better types, such as \"\(new)\" instead of \"\(old)\" here; "
+            "add \"defaults: 5\" to queries.conf for better types, such as \"\(new)\" instead of \"\(old)\" here; "
                 + "if you have DATE columns, read docs/upgrading.md first; "
                 + "\"defaults: 1\" keeps the types without this warning")
     }

@@ -142,7 +142,7 @@ struct QueryAnalyzer {
         case .second:
             try ConstantComparisons(function, of: query, adapted: adapted, self.schema).first(in: self.indexed.database)
                 == nil
-        case .third, .fourth: false
+        case .third, .fourth, .fifth: false
         }
     }
 }
