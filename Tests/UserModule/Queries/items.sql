@@ -1,0 +1,14 @@
+-- name: itemName :optional
+SELECT name FROM item WHERE id = :id;
+
+-- name: item :one
+SELECT * FROM item WHERE id = :id;
+
+-- name: itemsSince :many
+SELECT name, state FROM item WHERE created >= :start ORDER BY id;
+
+-- name: addItem :exec
+INSERT INTO item (name) VALUES (:name);
+
+-- name: sellItem :execrows
+UPDATE item SET state = 'sold' WHERE id = :id;
