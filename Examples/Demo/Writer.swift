@@ -53,7 +53,7 @@ final class Writer: Service {
 
     /// - Throws: Only `CancellationError`.
     private func outcome(of write: WriteID, rows: Int) async throws -> DqliteError.Outcome {
-        do {
+        do throws {
             if rows == 1 {
                 try await self.client.execute(Table.insert(write, part: 1))
             } else {

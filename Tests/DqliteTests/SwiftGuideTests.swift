@@ -9,6 +9,22 @@ import Testing
 /// Runs the examples of three pages. They are not formatted, because their lines must be those of the pages.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SwiftGuideTests {
+    @Test func uniqueViolationIsCaught() async throws {
+        func sell(_ item: Int, as number: Int, in database: DqliteClient) async throws -> Bool {
+            do throws {
+                try await database.execute("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+                return true
+            } catch let error as DqliteError where error.isUniqueViolation {
+                return false
+            }
+        }
+        let migrations = DqliteMigrations([Self.setup])
+        try await DqliteTestCluster.with(nodes: 1, migrations: migrations) { _, database async throws in
+            #expect(try await sell(1, as: 7, in: database))
+            #expect(try await !sell(1, as: 7, in: database))
+        }
+    }
+
     @Test(arguments: ["docs/swift.md", "docs/transactions.md", "docs/values.md"])
     func pageShowsOnlyExamplesOfThisFile(path: String) throws {
         let page = try DocumentationPage(path)
@@ -129,7 +145,7 @@ struct SwiftGuideTests {
             }
         }
         func status(_ item: Int, as number: Int, in database: DqliteClient) async throws -> Int {
-            do {
+            do throws {
                 try await order(item, as: number, in: database)
                 return 201
             } catch let error as DqliteError {
@@ -175,7 +191,7 @@ struct SwiftGuideTests {
             batch.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
             batch.add("UPDATE item SET stock = stock - 1 WHERE id = \(item) AND stock > 0", requiringChanges: 1)
             let stock = batch.add("SELECT stock FROM item WHERE id = \(item)")
-            do {
+            do throws {
                 let results = try await database.execute(batch)
                 return try results[stock].value(as: Int.self)
             } catch let error as DqliteError where error.code == .unexpectedChanges {

@@ -48,7 +48,7 @@ func routes(_ database: DqliteDatabase) -> Router<BasicRequestContext> {
     }
     router.post("bookmarks") { request, context in
         let new = try await request.decode(as: Bookmark.self, context: context)
-        do {
+        do throws {
             try await database.addBookmark(id: new.id, url: new.url, created: new.created)
         } catch let error as DqliteError where error.isUniqueViolation {
             throw HTTPError(.conflict)
