@@ -94,7 +94,9 @@ spec:
             - { name: backups, mountPath: /var/backups/dqlite }
             - { name: tls, mountPath: /etc/dqlite, readOnly: true }
             - { name: s3, mountPath: /etc/dqlite-s3, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - { name: tmp, emptyDir: {} }
         - { name: s3, secret: { secretName: dqlite-s3, defaultMode: 0440 } }
         - { name: tls, secret: { secretName: dqlite, defaultMode: 0440 } }
   volumeClaimTemplates:

@@ -27,7 +27,7 @@ import Testing
             switch random.below(8) {
             case 0, 1: _ = try take()
             case 2: batch = batch ?? queue.beginBatch()
-            case 3: if let written = batch.take()?.write() { queue.finish(written) }
+            case 3: if let written = try batch.take()?.write() { queue.finish(written) }
             case _ where !queue.isFull:
                 queue.append(ResultPart(body: ByteBuffer(integer: count), wireSize: PartQueue.maximumMemory / 2))
                 count += 1

@@ -15,13 +15,13 @@ struct PartQueue {
         fileprivate let file: SpoolFile?
         fileprivate let offset: Int
 
-        /// Writes the parts, or returns `nil` if that fails. Blocks.
-        func write() -> [Spooled]? {
-            guard let file = self.file ?? SpoolFile() else { return nil }
+        /// Writes the parts. Blocks.
+        func write() throws -> [Spooled] {
+            let file: SpoolFile = try self.file ?? SpoolFile()
             var spooled: [Spooled] = []
             for part in self.parts {
                 let start = spooled.last?.range.upperBound ?? self.offset
-                guard file.write(part.body, at: start) else { return nil }
+                try file.write(part.body, at: start)
                 spooled.append(
                     Spooled(file: file, range: start..<start + part.body.readableBytes, wireSize: part.wireSize))
             }

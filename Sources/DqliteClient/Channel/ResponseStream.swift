@@ -25,6 +25,7 @@ final class ResponseStream: Sendable {
         var isBuffering = false
         /// Whether the request continues although the program no longer reads the result.
         var runsToEnd: Bool = false
+        var spoolProblem: String?
         var onOver: (@Sendable (DqliteError?) -> Void)?
     }
 
@@ -82,11 +83,19 @@ final class ResponseStream: Sendable {
         if advance > 0 { self.link.consumed(self.id, bytes: advance) }
         guard let batch else { return }
         NIOThreadPool.singleton.submit { _ in
-            guard let written = batch.write() else { return }
-            self.state.withLock { if !$0.isAbandoned { $0.parts.finish(written) } }
-            self.receiveMore()
+            do {
+                let written: [PartQueue.Spooled] = try batch.write()
+                self.state.withLock { if !$0.isAbandoned { $0.parts.finish(written) } }
+                self.receiveMore()
+            } catch {
+                // The result remains complete, but arrives only as fast as the program reads it.
+                self.state.withLock { $0.spoolProblem = "\(error)" }
+            }
         }
     }
+
+    /// Why the result waits for its reader instead of moving to a file, or `nil` if no file has failed.
+    var spoolProblem: String? { self.state.withLock { $0.isAbandoned ? nil : $0.spoolProblem } }
 
     /// Ends the result with an error.
     func fail(_ error: DqliteError) {

@@ -13,17 +13,15 @@ import NIOCore
 final class SpoolFile: Sendable {
     private let file: OpenFile
 
-    /// Creates the file in `TMPDIR`, or returns `nil` if that is not possible.
-    init?() {
+    /// Creates the file in `TMPDIR`.
+    init() throws(FileError) {
         let directory = getenv("TMPDIR").map { String(cString: $0) } ?? ""
         let path = "\(directory.isEmpty ? "/tmp" : directory)/dqlite-rows-\(UInt64.random(in: 0 ... .max))"
-        guard let file = try? OpenFile.temporary(path) else { return nil }
-        self.file = file
+        self.file = try OpenFile.temporary(path)
     }
 
-    /// Returns `false` if not all bytes could be written.
-    func write(_ bytes: ByteBuffer, at offset: Int) -> Bool {
-        bytes.withUnsafeReadableBytes { (try? self.file.write($0, at: offset)) != nil }
+    func write(_ bytes: ByteBuffer, at offset: Int) throws {
+        try bytes.withUnsafeReadableBytes { try self.file.write($0, at: offset) }
     }
 
     /// Returns `nil` if not all bytes could be read.

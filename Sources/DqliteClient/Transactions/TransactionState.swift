@@ -113,6 +113,7 @@ final class TransactionState: Sendable {
 
     /// Handles the failure of a statement, or of reading its rows. Returns the error for its caller.
     func failed(_ error: DqliteError, _ query: DqliteQuery) -> DqliteError {
+        let error: DqliteError = self.turns.explainingTimeout(error)
         guard self.snapshot == nil else { return self.failedOnSnapshot(error, query) }
         let explained: DqliteError = self.explained(error)
         if self.ends(error, sql: query.sql) { self.end(explained) }

@@ -93,6 +93,18 @@ final class TransactionTurns: Sendable {
 
     // MARK: Time
 
+    /// Names the cause of a timeout behind a result that could not move to a file. Returns other errors unchanged.
+    func explainingTimeout(_ error: DqliteError) -> DqliteError {
+        guard error.code == .deadlineExceeded, error.end == nil,
+            let problem: String = self.state.withLock({ $0.results }).compactMap(\.spoolProblem).first
+        else { return error }
+        return DqliteError(
+            .deadlineExceeded, outcome: error.outcome,
+            reason: "the statement waited for unread rows that need a temporary file: \(problem); set TMPDIR to a "
+                + "writable directory with enough space",
+            server: error.server, sql: error.sql, file: error.file, line: error.line)
+    }
+
     private func setTimer(at time: NIODeadline?, _ state: inout State) {
         guard let time, time < state.timer ?? .distantFuture else { return }
         state.timer = time
@@ -112,7 +124,7 @@ final class TransactionTurns: Sendable {
             .deadlineExceeded,
             reason: "the statement waited for an earlier statement, an unread result, or a nested closure of its "
                 + "transaction")
-        for turn in late { turn.complete(.failure(error)) }
+        for turn in late { turn.complete(.failure(self.explainingTimeout(error))) }
         self.change { _ in }
     }
 }

@@ -80,11 +80,14 @@ package final class PlainDatabase {
 
     /// The last error, with its primary result code.
     var error: EngineError {
-        let isUnfinished = sqlite3_extended_errcode(self.handle) == SQLITE_READONLY | 3 << 8
-        return EngineError(
-            code: UInt64(sqlite3_errcode(self.handle) & 0xff),
-            quoting: isUnfinished
-                ? "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
-                : String(cString: sqlite3_errmsg(self.handle)).replacingControls(with: " "))
+        let (unfinished, noDirectory): (Int32, Int32) = (SQLITE_READONLY | 3 << 8, SQLITE_IOERR | 25 << 8)
+        let message: String =
+            switch sqlite3_extended_errcode(self.handle) {
+            case unfinished:
+                "its journal has an unfinished transaction; open it once with sqlite3, which rolls that back"
+            case noDirectory: "SQLite finds no writable directory for its temporary files; mount /tmp, or set TMPDIR"
+            default: String(cString: sqlite3_errmsg(self.handle)).replacingControls(with: " ")
+            }
+        return EngineError(code: UInt64(sqlite3_errcode(self.handle) & 0xff), quoting: message)
     }
 }
