@@ -41,6 +41,17 @@ extension DqliteError.ServerInfo {
     }
 }
 
+extension FailureResponse {
+    /// Moves the outcome from the message to its field, which the dqlite encoding lacks.
+    var withOutcomeOfMessage: FailureResponse {
+        guard self.outcome == .unspecified, self.message.utf8.starts(with: Self.changesPrefix.utf8) else { return self }
+        var failure: FailureResponse = self
+        failure.message = String(decoding: self.message.utf8.dropFirst(Self.changesPrefix.utf8.count), as: UTF8.self)
+        failure.outcome = .unknown
+        return failure
+    }
+}
+
 /// A problem that a node reports about itself.
 enum NodeProblem: String {
     case cannotGrow = "cannot grow"

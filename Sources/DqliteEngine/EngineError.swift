@@ -22,6 +22,8 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var isOverload = false
     /// Whether a file operation has found the disk full. The code `full` also stands for other limits.
     package var lacksSpace = false
+    /// Whether only the message can tell the client that the request may have left changes.
+    package var mentionsChanges: Bool = false
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 

@@ -66,6 +66,9 @@ public enum FailureCode {
     public static let notLeader: UInt64 = 10250
     /// SQLITE_IOERR_LEADERSHIP_LOST, which dqlite defines: the write may or may not be committed.
     public static let leadershipLost: UInt64 = 10506
+    /// Replaces ``leadershipLost`` in the dqlite encoding where go-dqlite would repeat a write that may be committed.
+    /// It is a kind of SQLITE_IOERR, so older clients report an unknown outcome.
+    package static let writeInDoubt: UInt64 = 25610
     /// The code for ``notLeader`` from C nodes with SQLite older than 3.32.1.
     public static let legacyNotLeader: UInt64 = 8202
     /// The code for ``leadershipLost`` from C nodes with SQLite older than 3.32.1.
@@ -76,4 +79,8 @@ extension FailureResponse {
     /// The message with which dqlite rejects a request in an unknown revision. The code of the failure does not
     /// identify this error: the code depends on the request, and other failures use it too.
     public static let unknownRevision = "unrecognized schema version"
+
+    /// The start of the message in the dqlite encoding if neither the code nor the SQL shows that the outcome may be
+    /// other than "not committed". Older clients take the end of a message for the name of a constraint.
+    package static let changesPrefix: String = "the statement may have left changes: "
 }

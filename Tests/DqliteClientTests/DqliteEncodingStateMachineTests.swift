@@ -42,6 +42,8 @@ import Testing
         #expect(try script.receive(failure(10506, "lost")) == [.fail(4, .leadershipLost, .unknown)])
         #expect(try script.submit(6, .result) == [.send(6)])
         #expect(try script.receive(failure(10250, "not leader")) == [.fail(6, .notLeader, .notCommitted)])
+        #expect(try script.submit(8, .result) == [.send(8)])
+        #expect(try script.receive(failure(25610, "lost")) == [.fail(8, .leadershipLost, .unknown)])
     }
 
     @Test func earlierStatementsMayBeCommittedAfterFailure() throws {

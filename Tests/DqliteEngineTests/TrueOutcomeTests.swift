@@ -112,6 +112,25 @@ import Testing
         #expect(try engine.rows(of: "SELECT count(*) FROM t", in: session) == [[.integer(count)]])
     }
 
+    /// database/sql repeats a call after the code 10506, except in a transaction.
+    @Test(arguments: [
+        ("SELECT 1", "INSERT INTO t VALUES (1)", 25610), ("SELECT 1", "INSERT INTO t VALUES (1) RETURNING a", 25610),
+        ("SELECT 1", "BEGIN; INSERT INTO t VALUES (1); COMMIT", 25610),
+        ("BEGIN", "INSERT INTO t VALUES (1); COMMIT", 25610), ("BEGIN; INSERT INTO t VALUES (1)", "COMMIT; ", 10506),
+        ("SAVEPOINT s; INSERT INTO t VALUES (1)", "RELEASE s", 10506),
+    ])
+    func driverIsNotInvitedToRepeatAWrite(_ before: String, _ sql: String, _ code: UInt64) throws {
+        for encoding in [WireEncoding.dqlite, .protobuf] {
+            let engine: HeldEngine = try HeldEngine(after: Self.schema)
+            let session: TestSession = try engine.session(encoding)
+            try engine.run(before, in: session)
+            let sink: CollectingSink = try engine.send(sql, in: session, as: sql.contains("RETURNING") ? .query : .exec)
+            try engine.changeLeader()
+            #expect(sink.error?.outcome == .unknown)
+            #expect(sink.error?.code == (encoding == .dqlite ? code : 10506))
+        }
+    }
+
     enum Loss: CaseIterable { case ownWriteFindsDiskFull, otherWriteFindsDiskFull, election }
 
     private func lose(_ loss: Loss, of session: TestSession, in engine: HeldEngine) throws {

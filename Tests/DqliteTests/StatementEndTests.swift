@@ -63,4 +63,30 @@ struct StatementEndTests {
             #expect(runs == 1 && error?.outcome == .notCommitted && error?.canBeRetried == false)
         }
     }
+
+    @Test(arguments: [Encoding.protobuf, .dqlite]) func keptRowsAreNotDenied(_ encoding: Encoding) async throws {
+        let statements: [(sql: String, rows: Int, constraint: String?)] = [
+            ("INSERT OR FAIL INTO f (a) VALUES (1), (2), (1)", 2, "f.a"),
+            ("INSERT INTO f (b) VALUES (1), (1)", 1, "f.b"), ("INSERT INTO f (a) VALUES (1), (9)", 1, nil),
+            ("INSERT INTO f (a) VALUES (1), (1)", 0, "f.a"), ("INSERT OR FAIL INTO f (a) VALUES (9), (1)", 0, nil),
+        ]
+        let kept: DqliteError.Outcome = encoding == .dqlite ? .unknown : .committed
+        try await self.with(encoding) { client throws in
+            try await client.execute(
+                """
+                CREATE TABLE f (a UNIQUE, b UNIQUE ON CONFLICT FAIL);
+                CREATE TRIGGER nine BEFORE INSERT ON f WHEN new.a = 9 BEGIN SELECT RAISE(FAIL, 'nine'); END
+                """)
+            for (sql, rows, constraint) in statements {
+                let error: DqliteError? = await #expect(throws: DqliteError.self) {
+                    try await client.execute(DqliteQuery(unsafeSQL: sql))
+                }
+                let message: String = constraint.map { "UNIQUE constraint failed: \($0)" } ?? "nine"
+                #expect(error?.outcome == (rows > 0 ? kept : DqliteError.Outcome.notCommitted), "\(sql)")
+                #expect(error?.server?.message == message)
+                #expect(try await client.value("SELECT count(*) FROM f", as: Int.self) == rows)
+                try await client.execute("DELETE FROM f")
+            }
+        }
+    }
 }

@@ -140,6 +140,7 @@ var clusterChecks = []check{
 		equal(t, "left over", t.scalar(db, "SELECT count(*) FROM entry WHERE note = 'left over'"), int64(0))
 	}},
 	{"four writers keep working while the leader is killed three times", (*T).failOver},
+	{"no call is applied twice through timeouts, stalls, transfers, and restarts", (*T).matchLedger},
 	{"Add, Assign, and Remove work for a fourth node", func(t *T) {
 		fourth := t.start(4)
 		leader, c := t.leader()
@@ -282,7 +283,7 @@ func (t *T) interrupted(note string, interrupt func()) {
 func isAboutLeader(err error) bool {
 	var network net.Error
 	return errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, io.EOF) || errors.Is(err, driver.ErrNoAvailableLeader) ||
-		errors.As(err, &network) || (err != nil && strings.HasSuffix(err.Error(), "EOF"))
+		errors.As(err, &network) || isInDoubt(err) || (err != nil && strings.HasSuffix(err.Error(), "EOF"))
 }
 
 // again calls do until it succeeds. It ends the check after an error for which isAboutLeader returns false.

@@ -7,6 +7,17 @@ import (
 
 // errorChecks test error codes and messages, and that the connection stays usable after an error.
 var errorChecks = []check{
+	{"an error keeps its code, and says if its statement has kept rows", func(t *T) {
+		conn, done := t.conn("errors.db")
+		defer done()
+		t.exec(conn, "DROP TABLE IF EXISTS kept; CREATE TABLE kept (a UNIQUE)")
+		for _, prefix := range []string{"the statement may have left changes: ", ""} {
+			_, err := conn.ExecContext(t.context(), "INSERT OR FAIL INTO kept VALUES (1), (2), (1)")
+			t.fails("OR FAIL", err, 2067, "")
+			equal(t, "message", err.Error(), prefix+"UNIQUE constraint failed: kept.a")
+			equal(t, "rows", t.scalar(conn, "SELECT count(*) FROM kept"), int64(2))
+		}
+	}},
 	{"constraint errors have extended codes", func(t *T) {
 		conn, done := t.conn("errors.db")
 		defer done()

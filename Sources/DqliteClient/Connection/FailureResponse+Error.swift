@@ -4,10 +4,12 @@ package import NIOCore
 extension DqliteError {
     /// Creates the error for a Failure response.
     init(_ failure: FailureResponse, of request: OutgoingRequest) {
+        let failure: FailureResponse = failure.withOutcomeOfMessage
         let code: Code
         switch failure.code {
         case FailureCode.notLeader, FailureCode.legacyNotLeader: code = .notLeader
-        case FailureCode.leadershipLost, FailureCode.legacyLeadershipLost: code = .leadershipLost
+        case FailureCode.leadershipLost, FailureCode.legacyLeadershipLost, FailureCode.writeInDoubt:
+            code = .leadershipLost
         case FailureCode.unexpectedChanges where failure.failedStatement > 0: code = .unexpectedChanges
         default: code = .sqlite
         }

@@ -103,6 +103,7 @@ extension StatementRunner {
         if error.code == FailureCode.notLeader, error.outcome != .notCommitted {
             error.code = FailureCode.leadershipLost
         }
+        if self.encoding == .dqlite, error.outcome != .notCommitted { self.showOutcome(in: &error) }
         if self.running.effects.expectsTransaction, !self.isInTransaction {
             if error.code != FailureCode.abortRollback { error.message += "; the transaction was rolled back" }
             self.transactionEnd = self.transactionEnd ?? error
@@ -111,6 +112,25 @@ extension StatementRunner {
             if self.encoding == .dqlite, self.running.run.parts.ended > 0 { self.abort = error }
         }
         return error
+    }
+
+    /// Says with the code or the message that a request may have had effects. The dqlite encoding has no outcome.
+    private func showOutcome(in error: inout EngineError) {
+        let execution: Execution = self.running
+        // A repeated COMMIT finds no transaction, and drivers know what their usual code means for it.
+        let isOnlyCommit: Bool = execution.isAtFirstStatement && execution.effects.hasEndedWithCommit
+        if execution.effects.commits != nil, !isOnlyCommit {
+            // go-dqlite turns these codes into ErrBadConn, after which database/sql repeats the call.
+            switch error.code {
+            case FailureCode.leadershipLost: error.code = FailureCode.writeInDoubt
+            case FailureCode.emptyStatement, FailureCode.notFound, FailureCode.legacyNotLeader,
+                FailureCode.legacyLeadershipLost:
+                error.code = FailureCode.inputOutput
+            default: break
+            }
+        }
+        // Clients already doubt an I/O error, and know that an error does not undo earlier statements.
+        error.mentionsChanges = execution.isAtFirstStatement && error.code & 0xff != FailureCode.inputOutput
     }
 
     private func error(for reason: StopReason, at moment: Execution.Moment) -> EngineError {

@@ -54,6 +54,7 @@ extension EngineError {
         (failure.awaitedWriteLock, failure.failedStatement) = (self.awaitedWriteLock, UInt64(self.failedStatement))
         (failure.unknownRequest, failure.isSafeToLog) = (self == .unknownRequest, !self.mayQuote)
         (failure.end, failure.awaitsDefinition, failure.isOverload) = (self.end, self.awaitsDefinition, self.isOverload)
+        if self.mentionsChanges { failure.message = FailureResponse.changesPrefix + self.message }
         return .failure(failure)
     }
 }

@@ -186,21 +186,7 @@ final class SQLSender: Sendable {
                 return self.response(for: error, timeout: options.timeout)
             }
         }
-        return SQLCall(request, self.withoutGuess(response, to: request), from: began, to: self.now)
-    }
-
-    /// The dqlite encoding cannot say that OR FAIL has kept rows (docs/sql.md), so such an error has no outcome to
-    /// check. The journal still shows whether the right rows were kept.
-    private func withoutGuess(_ response: SQLResponse, to request: SQLRequest) -> SQLResponse {
-        guard self.encoding == .dqlite, case .error(let code, let message, let position, .failed) = response else {
-            return response
-        }
-        switch request {
-        case .execute(let statement), .query(let statement):
-            let keepsRows = code & 0xff == 19 && statement.sql.contains(" OR FAIL")
-            return keepsRows ? .error(code: code, message: message, statement: position, .unknown) : response
-        case .prepare, .batch: return response
-        }
+        return SQLCall(request, response, from: began, to: self.now)
     }
 
     private func results(
