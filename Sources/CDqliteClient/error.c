@@ -91,18 +91,21 @@ const char *dqlite_client_error_message(const dqlite_client *client) {
 }
 
 int dqlite_client_error_outcome(const dqlite_client *client) {
-    return client ? client->error.outcome : DQLITE_CLIENT_NOT_COMMITTED;
+    if (!client) return DQLITE_CLIENT_NOT_COMMITTED;
+    // The outcome covers the whole transaction, even if the call has sent nothing.
+    bool is_in_doubt = client->is_in_doubt && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
+    return is_in_doubt ? DQLITE_CLIENT_OUTCOME_UNKNOWN : client->error.outcome;
 }
 
 int dqlite_client_error_is_overload(const dqlite_client *client) {
     // Nodes up to 0.5.0 also refuse the rest of a script, whose first statements are committed.
-    return client && client->error.is_overload && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
+    return client && client->error.is_overload && dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED;
 }
 
 int dqlite_client_error_is_temporary(const dqlite_client *client) {
-    if (!client || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED || client->error.is_mismatch) return 0;
+    if (!client || dqlite_client_error_outcome(client) != DQLITE_CLIENT_NOT_COMMITTED) return 0;
     const struct dqlc_error *error = &client->error;
-    if (error->is_overload || error->is_lasting) return 0;
+    if (error->is_mismatch || error->is_overload || error->is_lasting) return 0;
     return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
            error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
 }

@@ -50,7 +50,7 @@ static void fail_canceled(dqlite_client *client) {
 // steps each have their own deadline. A COMMIT waits for no lock, and has a known outcome more often without a limit.
 static uint64_t timeout_of(const dqlite_client *client, const Dqlite__Request *request) {
     bool is_one_call = request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL ||
-                       request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+                       request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH || client->call.locks_without_rows;
     if (!is_one_call || client->call.ends_transaction) return 0;
     int64_t rest = client->call.deadline - dqlc_now();
     return rest > 0 ? (uint64_t)rest : 1;
@@ -73,7 +73,7 @@ int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
     int status = dqlc_link_queue(link, request, &client->error);
     client->call.request_id = request->request_id;
     client->call.window = DQLC_WINDOW;
-    client->call.has_end = false;
+    client->call.has_end = client->call.has_part = false;
     return status;
 }
 
@@ -202,7 +202,10 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->rows->n_values > 0) call->is_committed = !client->transaction;
     bool continues = response->more || response->rows->more;
     call->window -= (int64_t)client->link->response_size;
-    if (!call->cancellation) {
+    bool is_whole = !continues && !call->has_part;
+    call->has_part = true;
+    // A statement that has finished before its cancellation has succeeded, unless the client has dropped rows.
+    if (!call->cancellation || is_whole) {
         response->rows->more = continues;
         if (continues && call->window < DQLC_WINDOW / 2) grant(client, DQLC_WINDOW);
         return DQLITE_CLIENT_OK;

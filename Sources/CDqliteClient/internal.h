@@ -207,6 +207,8 @@ struct dqlc_sql_traits {
     bool ends_transaction;
     // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING. Older nodes need this.
     bool changes_rows, may_return_rows;
+    // Whether the first statement may wait for the write lock and has no rows, like BEGIN or CREATE.
+    bool locks_without_rows;
     // Whether the text has the word INSERT or REPLACE.
     bool may_insert;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
@@ -230,6 +232,8 @@ struct dqlc_call {
     bool may_commit, ends_transaction;
     // Whether a rowid of 0 in the response can be that of a new row.
     bool may_insert;
+    // The trait of the SQL, and whether a part of its result has arrived.
+    bool locks_without_rows, has_part;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
     bool is_committed;
     // Whether the request has a session of its own, which ends with it.
@@ -391,6 +395,8 @@ int dqlc_run(
 void dqlc_close_session(dqlite_client *client, uint64_t session_id);
 // Ends the transaction, after its last statement.
 void dqlc_end_transaction(dqlite_client *client);
+// Rolls back the open transaction, and leaves the client's error unchanged.
+void dqlc_roll_back(dqlite_client *client, int64_t deadline);
 // Fails if the script that has just succeeded has left a transaction open in its session.
 int dqlc_check_script(dqlite_client *client, uint64_t session_id);
 // Resets the statements of the transaction whose rows are being read.
@@ -456,5 +462,7 @@ void dqlc_free_columns(dqlite_client_stmt *stmt);
 void dqlc_reset_quietly(dqlite_client_stmt *stmt);
 // Receives the rest of the result that is arriving, so that the connection is free for another request.
 int dqlc_receive_unread(dqlite_client *client);
+// Does the same, but if not all rows can be kept, their statement fails after those that were.
+void dqlc_keep_unread(dqlite_client *client);
 
 #endif

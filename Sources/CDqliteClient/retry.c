@@ -53,11 +53,9 @@ static int ensure_connection(dqlite_client *client) {
     if (dqlc_has_lost_session(client)) return dqlc_fail_session(client, NULL);
     if (client->link) return DQLITE_CLIENT_OK;
     if (!client->transaction) return dqlc_search(client);
-    dqlc_fail(
+    return dqlc_fail(
         &client->error, DQLITE_CLIENT_TRANSACTION_ENDED,
         "the transaction ended with the connection to its leader; roll it back, and run it again");
-    if (client->is_in_doubt) client->error.outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
-    return client->error.code;
 }
 
 static int exchange(dqlite_client *client, Dqlite__Request *request, Dqlite__Response **response) {
@@ -230,6 +228,7 @@ int dqlc_run(
     client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
     client->call.may_insert = traits.may_insert;
+    client->call.locks_without_rows = traits.locks_without_rows;
     client->call.expected = expected;
     client->call.is_script = traits.is_script && !client->transaction && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
@@ -239,6 +238,7 @@ int dqlc_run(
         request->session_id = client->transaction;
         request->in_transaction = !client->is_snapshot;
     }
+    bool had_transaction = client->transaction;
     bool is_inside = request->in_transaction && !traits.ends_transaction;
     int status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
     if (status != DQLITE_CLIENT_OK) return status;
@@ -261,6 +261,11 @@ int dqlc_run(
     }
     if (client->session) status = dqlc_leave_session(client, status);
     dqlc_unlock(client);
+    // The node can stop a request after its BEGIN. As in SQLite, a script keeps its transaction after other errors.
+    if (status != DQLITE_CLIENT_OK && client->transaction && !had_transaction) {
+        bool is_stopped = client->call.cancellation || client->error.sqlite_code == DQLC_INTERRUPT;
+        if (is_stopped || !traits.is_script) dqlc_roll_back(client, 0);
+    }
     return status;
 }
 

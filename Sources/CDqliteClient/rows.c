@@ -154,6 +154,22 @@ static void restart_deadline(dqlite_client *client) {
     client->call.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
 }
 
+void dqlc_keep_unread(dqlite_client *client) {
+    restart_deadline(client);
+    dqlc_receive_unread(client);
+    dqlite_client_stmt *stmt = client->receiver;
+    // Without memory for the error, the caller closes the connection, which the statement then reports.
+    if (!stmt || !stmt->failure) return;
+    dqlc_fail(
+        stmt->failure, client->error.code,
+        "the transaction was rolled back, and the remaining rows did not fit into 64 MiB of memory");
+    client->receiver = NULL;
+    dqlc_cancel(client, DQLITE_CLIENT_INTERRUPTED);
+    // This drops all further parts, so it returns none.
+    Dqlite__Response *none;
+    dqlc_receive(client, &none);
+}
+
 int dqlite_client_step(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
     int status = DQLITE_CLIENT_OK;

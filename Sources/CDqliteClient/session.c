@@ -64,8 +64,9 @@ int dqlc_leave_session(dqlite_client *client, int status) {
         client->has_used_session = true;
     if (client->link && !client->transaction) client->link->needs_heartbeats = false;
     if (status == DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_add_advice(&client->error, "; call dqlite_client_rollback()");
-    // After "COMMIT; mistake", a later error must not say that the transaction was not committed.
-    if (client->transaction && client->is_rolled_back && client->call.has_end && client->call.has_committed)
+    // After a lost COMMIT, or "COMMIT; mistake", a later error must not say that the transaction was not committed.
+    if (status != DQLITE_CLIENT_OK && has_run &&
+        dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST)
         client->is_in_doubt = true;
     if (!dqlc_has_lost_session(client)) return status;
     if (status == DQLITE_CLIENT_OK) {

@@ -120,6 +120,10 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     traits.only_reads = statements == 1 && (is_word(first, "select") || is_word(first, "values"));
     traits.changes_rows =
         is_word(first, "insert") || is_word(first, "replace") || is_word(first, "update") || is_word(first, "delete");
+    static const char locking[][8] = {"begin", "create", "drop", "alter", "reindex", "analyze", "vacuum"};
+    for (size_t index = 0; index < sizeof locking / sizeof *locking; index++) {
+        if (is_word(first, locking[index])) traits.locks_without_rows = true;
+    }
     traits.is_script = statements > 1 && statements > pragmas;
     return traits;
 }

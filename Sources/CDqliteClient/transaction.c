@@ -60,8 +60,7 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 void dqlc_end_transaction(dqlite_client *client) {
     if (!client->transaction) return;
     if (!client->session) dqlc_close_session(client, client->transaction);
-    // A later transaction in the same session must not reset these statements.
-    for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
+    client->error.outcome = dqlite_client_error_outcome(client);
     client->transaction = 0;
     client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = false;
 }
@@ -116,8 +115,6 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     if (status != DQLITE_CLIENT_OK) return status;
     uint64_t session_id = client->session ? client->session : ++client->last_session_id;
     status = open_transaction(client, session_id, mode);
-    // A BEGIN that was interrupted may have run.
-    if (status != DQLITE_CLIENT_OK && client->session) dqlite_client_rollback(client);
     client->transaction = session_id;
     client->is_rolled_back = false;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
@@ -135,11 +132,16 @@ int dqlite_client_commit(dqlite_client *client) {
     return status;
 }
 
-void dqlite_client_rollback(dqlite_client *client) {
-    if (!client->transaction) return;
+void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
-    int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
-    dqlc_reset_readers(client);
+    if (client->session) {
+        dqlc_keep_unread(client);
+        // A ROLLBACK that times out costs the session.
+        int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
+        if (deadline < earliest) deadline = earliest;
+    } else {
+        dqlc_reset_readers(client);
+    }
     // Wait for the node, so that the write lock is free when this function returns.
     if (!client->is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
@@ -148,6 +150,10 @@ void dqlite_client_rollback(dqlite_client *client) {
     } else if (client->session) {
         dqlc_disconnect(client);
     }
-    dqlc_end_transaction(client);
     client->error = error;
+    dqlc_end_transaction(client);
+}
+
+void dqlite_client_rollback(dqlite_client *client) {
+    if (client->transaction) dqlc_roll_back(client, dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]);
 }

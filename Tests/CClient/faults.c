@@ -269,6 +269,7 @@ static void overload_is_not_repeated(void) {
     client = start(&reader);
     int rows;
     CHECK(step_to_end(client, WRITE, &rows) == DQLITE_CLIENT_DONE && reader.timeout == 0);
+    CHECK(step_to_end(client, "BEGIN IMMEDIATE", &rows) == DQLITE_CLIENT_DONE && reader.timeout > 60000);
     stop(&reader, client);
 }
 

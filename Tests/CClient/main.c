@@ -91,11 +91,14 @@ int main(int argc, char **argv) {
         test_live(argv[2], false);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
         test_failover(argv[2]);
+        if (!has_old_nodes()) test_ledger(argv[2]);
         test_live(argv[2], true);
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else if (argc == 4 && strcmp(argv[1], "scenario") == 0) {
-        serve_scenario(argv[2], argv[3]);
+        serve_scenario(argv[2], argv[3], false);
+    } else if (argc == 5 && strcmp(argv[1], "scenario") == 0 && strcmp(argv[2], "--session") == 0) {
+        serve_scenario(argv[3], argv[4], true);
     } else {
         fputs(
             "usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ... | scenario ...\n",

@@ -20,7 +20,7 @@ import threading
 from types import SimpleNamespace
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Harnesses/Support"))
-from local_nodes import local_nodes
+from local_nodes import LocalNode, local_nodes, wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -80,6 +80,21 @@ def expect(actual, expected):
     assert actual == expected, f"expected {expected!r}, but got {actual!r}"
 
 
+def disturb(verb: str, node: LocalNode, cluster: SimpleNamespace) -> None:
+    """Performs a fault or a repair for `command` of support.h."""
+    if verb == "transfer":
+        # An election can make a transfer fail.
+        command = [node.program, "transfer", "--members", cluster.members]
+        wait_until(lambda: subprocess.run(command, stdout=subprocess.DEVNULL, timeout=TIME_LIMIT).returncode == 0)
+    elif verb == "freeze":
+        node.send_signal(signal.SIGSTOP)
+    elif verb in ("freeze-others", "resume-others"):
+        for other in set(cluster.nodes.values()) - {node}:
+            other.send_signal(signal.SIGSTOP if verb == "freeze-others" else signal.SIGCONT)
+    else:
+        {"kill": node.kill, "stop": node.stop, "start": node.start}[verb]()
+
+
 def test_with_sanitizers(dqlite):
     run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
         "-pthread", *WARNINGS, "-Wl,--wrap=clock_gettime,--wrap=poll,--wrap=sched_yield",
@@ -92,15 +107,16 @@ def test_with_sanitizers(dqlite):
         run("./tests", "statements", cluster.members)
     with running(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
         for verb, address in map(str.split, tests.stdout):
-            node = cluster.nodes[address]
-            node.send_signal(signal.SIGSTOP) if verb == "freeze" else {"kill": node.kill, "start": node.start}[verb]()
+            disturb(verb, cluster.nodes[address], cluster)
             tests.stdin.write("\n")
         expect(tests.wait(), 0)
 
 
 def test_scenarios(dqlite):
-    run(sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite, "c=./tests scenario",
-        "swift=" + shlex.quote(str(ROOT / os.environ["SCENARIO_CLIENT"])))
+    command = [sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite]
+    run(*command, "c=./tests scenario", "swift=" + shlex.quote(str(ROOT / os.environ["SCENARIO_CLIENT"])))
+    # The overload of three programs at once is too much for a small machine.
+    run(*command, "session=./tests scenario --session")
 
 
 def announced_name(command):

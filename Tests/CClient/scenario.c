@@ -1,4 +1,5 @@
 // Runs the calls of the scenarios. Tests/ClientScenarios/clients.py describes the input and the output.
+#include "../../Sources/CDqliteClient/internal.h"
 #include "support.h"
 
 #include <pthread.h>
@@ -35,6 +36,34 @@ static int run(dqlite_client *client, const char *verb, const char *sql, char **
     return status;
 }
 
+// The scenarios expect one request for each call, as if the statement had been prepared earlier.
+static int step(dqlite_client *client, const char *sql, char **value) {
+    dqlite_client_stmt stmt = {.client = client, .sql = (char *)sql, .traits = dqlc_sql_scan(sql)};
+    int status;
+    while ((status = dqlite_client_step(&stmt)) == DQLITE_CLIENT_ROW) {
+        free(*value);
+        *value = strdup(dqlite_client_column_text(&stmt, 0));
+    }
+    dqlc_free_columns(&stmt);
+    return status == DQLITE_CLIENT_DONE ? DQLITE_CLIENT_OK : status;
+}
+
+// Steps all SQL, as a binding does.
+static int run_in_session(dqlite_client *client, const char *verb, const char *sql, char **value) {
+    bool is_transaction = strcmp(verb, "transaction") == 0;
+    int status = step(client, is_transaction ? "BEGIN IMMEDIATE" : sql, value);
+    if (is_transaction && !status) {
+        status = step(client, sql, value);
+        if (!status) status = step(client, "COMMIT", value);
+        if (status) dqlite_client_rollback(client);
+    }
+    CHECK_CLIENT(dqlite_client_transaction_state(client) == DQLITE_CLIENT_NO_TRANSACTION);
+    if (status != DQLITE_CLIENT_SESSION_LOST || dqlite_client_error_outcome(client) != DQLITE_CLIENT_NOT_COMMITTED)
+        return status;
+    OK(dqlite_client_reset_session(client));
+    return run_in_session(client, verb, sql, value);
+}
+
 static const char *result_of(const dqlite_client *client, int status) {
     if (dqlite_client_error_is_overload(client)) return "overload";
     if (dqlite_client_error_sqlite_code(client) == 5) return "busy";
@@ -50,7 +79,7 @@ static void *answer(void *argument) {
     char *sql = strchr(caller->line, ' '), *value = NULL;
     *sql = 0;
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, strtol(sql + 1, &sql, 10)));
-    int status = run(client, caller->line, sql, &value);
+    int status = (client->session ? run_in_session : run)(client, caller->line, sql, &value);
     caller->is_busy = false;
     if (status) {
         const char *outcome = outcomes[dqlite_client_error_outcome(client)];
@@ -66,7 +95,7 @@ static void *answer(void *argument) {
     return NULL;
 }
 
-void serve_scenario(const char *addresses, const char *database) {
+void serve_scenario(const char *addresses, const char *database, bool has_sessions) {
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) {
         struct caller *caller = callers;
@@ -80,6 +109,7 @@ void serve_scenario(const char *addresses, const char *database) {
         } else {
             CHECK(dqlite_client_open(addresses, database, &caller->client) == DQLITE_CLIENT_OK);
             CHECK(dqlite_client_set_option(caller->client, DQLITE_CLIENT_HEARTBEATS, 1) == DQLITE_CLIENT_OK);
+            CHECK(dqlite_client_set_option(caller->client, DQLITE_CLIENT_SESSION, has_sessions) == DQLITE_CLIENT_OK);
         }
         caller->is_busy = true;
         caller->line = strdup(line);

@@ -6,10 +6,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#define NUMBERS "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
 #define STATE(state) CHECK(dqlite_client_transaction_state(client) == DQLITE_CLIENT_##state)
 
 // A transport that breaks at the next request with a `~` in a comment, or at its response.
 static _Atomic enum { NOTHING, REQUEST, RESPONSE, NEXT_BYTES } loss;
+// A client to interrupt when that response has arrived, and whether it then still gets the response.
+static dqlite_client *impatient;
+static bool is_only_late;
 
 static void *lossy_open(void *context, int socket, const char *address) {
     (void)context, (void)address;
@@ -17,11 +21,12 @@ static void *lossy_open(void *context, int socket, const char *address) {
 }
 
 static int64_t lossy_read(void *stream, void *bytes, size_t size) {
-    ssize_t count = recv((int)(intptr_t)stream, bytes, size, 0);
+    ssize_t count = recv((int)(intptr_t)stream, bytes, size, loss == NEXT_BYTES ? MSG_PEEK : 0);
     if (count < 0) return errno == EAGAIN ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
     if (loss != NEXT_BYTES) return count;
     loss = NOTHING;
-    return DQLITE_CLIENT_IO_FAILED;
+    if (impatient) dqlite_client_interrupt(impatient);
+    return is_only_late ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
 }
 
 static int64_t lossy_write(void *stream, const void *bytes, size_t size) {
@@ -69,6 +74,77 @@ static void lost_commit_has_an_outcome(dqlite_client *client) {
         dqlite_client_finalize(commit);
         check_loss(client, arrives);
     }
+}
+
+static void finished_statement_outlasts_its_interrupt(dqlite_client *client) {
+    const char *calls[] = {
+        "BEGIN IMMEDIATE --~",
+        "CREATE TABLE late (x) --~",
+        "COMMIT --~",
+        "SAVEPOINT s --~",
+        "PRAGMA user_version = 3 --~",
+        "RELEASE s --~",
+        "INSERT INTO late VALUES (1) RETURNING x --~"};
+    impatient = client;
+    is_only_late = true;
+    for (int index = 0; index < 7; index++) {
+        dqlite_client_stmt *stmt = prepare(client, calls[index]);
+        // This receives all earlier responses.
+        OK(dqlite_client_exec(client, "SELECT 1"));
+        loss = RESPONSE;
+        if (index == 6) ROW(stmt);
+        DONE(stmt);
+        dqlite_client_finalize(stmt);
+    }
+    impatient = NULL;
+    is_only_late = false;
+    STATE(NO_TRANSACTION);
+    CHECK(integer(client, "SELECT count(*) FROM late") == 1 && integer(client, "PRAGMA user_version") == 3);
+}
+
+static void timeout_leaves_no_new_transaction(dqlite_client *client) {
+    OK(dqlite_client_connect(client));
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 200));
+    FAILS(dqlite_client_exec(client, "BEGIN; " NUMBERS "SELECT max(i) FROM n"), TIMEOUT, NOT_COMMITTED, "in time");
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 120000));
+    STATE(NO_TRANSACTION);
+    FAILS(dqlite_client_exec(client, "COMMIT"), ERROR, NOT_COMMITTED, "no transaction is active");
+}
+
+static void lost_commit_stays_in_doubt(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (1)"));
+    impatient = client;
+    loss = RESPONSE;
+    FAILS(dqlite_client_exec(client, "COMMIT --~"), SESSION_LOST, OUTCOME_UNKNOWN, "reset_session");
+    impatient = NULL;
+    dqlite_client_stmt *stmt;
+    FAILS(dqlite_client_commit(client), SESSION_LOST, OUTCOME_UNKNOWN, "reset_session");
+    FAILS(dqlite_client_prepare(client, "ROLLBACK", &stmt), SESSION_LOST, OUTCOME_UNKNOWN, "reset_session");
+    FAILS(dqlite_client_connect(client), SESSION_LOST, OUTCOME_UNKNOWN, "reset_session");
+    FAILS(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE), MISUSE, OUTCOME_UNKNOWN, "is open");
+    dqlite_client_rollback(client);
+    CHECK(dqlite_client_error_outcome(client) == DQLITE_CLIENT_OUTCOME_UNKNOWN);
+    check_loss(client, 1);
+}
+
+static void rows_continue_after_a_rollback(dqlite_client *client) {
+    dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT i, zeroblob(?) FROM n LIMIT ?");
+    // The size and the number of rows: one part, several parts, and no end.
+    const int results[][2] = {{1, 3}, {100000, 30}, {1000000, -1}};
+    for (int index = 0; index < 3; index++) {
+        OK(dqlite_client_bind_int64(stmt, 1, results[index][0]));
+        OK(dqlite_client_bind_int64(stmt, 2, results[index][1]));
+        OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (1)"));
+        int rows = 0, status;
+        while ((status = dqlite_client_step(stmt)) == DQLITE_CLIENT_ROW) {
+            CHECK(dqlite_client_column_int64(stmt, 0) == ++rows);
+            if (rows == 2) dqlite_client_rollback(client);
+        }
+        if (index == 2) FAILS(status, TOO_BIG, NOT_COMMITTED, "rolled back");
+        CHECK(index == 2 || (status == DQLITE_CLIENT_DONE && rows == results[index][1]));
+        CHECK(integer(client, "SELECT count(*) FROM t") == 0);
+    }
+    dqlite_client_finalize(stmt);
 }
 
 static void only_an_unused_session_is_replaced(dqlite_client *client) {
@@ -162,6 +238,10 @@ void test_sessions(const char *addresses) {
     OK(dqlite_client_exec(
         client, "CREATE TABLE t (x PRIMARY KEY); CREATE TABLE child (x REFERENCES t DEFERRABLE INITIALLY DEFERRED)"));
     RUN(lost_commit_has_an_outcome, client);
+    RUN(finished_statement_outlasts_its_interrupt, client);
+    RUN(timeout_leaves_no_new_transaction, client);
+    RUN(lost_commit_stays_in_doubt, client);
+    RUN(rows_continue_after_a_rollback, client);
     RUN(session_stays_with_the_parent, client);
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, 1));
     RUN(only_an_unused_session_is_replaced, client);

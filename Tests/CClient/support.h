@@ -31,7 +31,7 @@ void pause_briefly(void);
 // Whether the nodes are those of the release 0.3.0 or 0.4.0, and whether they know batches, which 0.3.0 does not.
 bool has_old_nodes(void);
 bool has_batches(void);
-// Asks run.py to kill, freeze, or start a node, and waits until it has done so.
+// Asks run.py for a fault or its repair, and waits until it is done.
 void command(const char *verb, const char *address);
 
 void test_mocks(void);
@@ -45,9 +45,10 @@ void test_batches(const char *addresses);
 void test_processes(const char *addresses);
 void test_live(const char *addresses, bool has_faults);
 void test_failover(const char *addresses);
+void test_ledger(const char *addresses);
 // The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
 void try_tls(char **arguments);
 // Runs the calls of Tests/ClientScenarios.
-void serve_scenario(const char *addresses, const char *database);
+void serve_scenario(const char *addresses, const char *database, bool has_sessions);
 
 #endif

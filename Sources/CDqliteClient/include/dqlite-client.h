@@ -189,6 +189,9 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 // asks for the lost response of any statement that commits. If an error ends the transaction of an earlier call, all
 // statements fail until you call dqlite_client_rollback().
 //
+// A call that times out or is interrupted leaves no transaction that it has begun. The rollback can take another
+// DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction, as in SQLite.
+//
 // The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
 // All statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings. That error has an
 // outcome, and is not temporary.
@@ -322,11 +325,16 @@ DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
 // unread rows of a statement. If the call fails, the outcome says whether it was committed. With DQLITE_CLIENT_SESSION,
-// a failure leaves the transaction in place, as in SQLite, so commit again or roll back.
+// a failure leaves the transaction in place, as in SQLite, so commit again or roll back. If the transaction is lost and
+// may be committed, no error says "not committed" until you call dqlite_client_rollback() or reset the session.
 DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 
-// Rolls back the transaction, and first resets its statements whose rows are being read. If the node does not confirm
-// the rollback, the client closes the connection, which has the same effect. Does nothing outside a transaction.
+// Rolls back the transaction. If the node does not confirm the rollback, the client closes the connection, which has
+// the same effect. Does nothing outside a transaction.
+//
+// Without a session, this first resets the transaction's statements whose rows are being read. With
+// DQLITE_CLIENT_SESSION, they continue with the rows that they had before the rollback. If these need too much memory
+// or time, as dqlite_client_step() describes, a later step fails.
 DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
 
 // The states of a transaction.
