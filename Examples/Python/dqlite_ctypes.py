@@ -4,19 +4,23 @@
     print(connection.execute("SELECT ? + 1", [41]).fetchone())
 
 Each statement commits alone unless you run BEGIN. If an error ends that transaction, call rollback(). After
-SessionLost, call reset(), and run your PRAGMAs again.
+SessionLost, call reset(), and run your PRAGMAs again. A write that Ctrl-C has stopped may still be committed.
 """
 
 import ctypes
 import itertools
+import threading
 import weakref
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import Future, wait
 from ctypes import byref, c_char_p, c_double, c_int64, c_void_p
 from typing import Self
 
 apilevel, threadsafety, paramstyle = "2.0", 1, "qmark"
 Value = None | int | float | str | bytes
 Row = tuple[Value, ...]
+Parameters = Sequence[Value] | Mapping[str, Value]
+_CACHED_STATEMENTS = 128
 
 # These numbers are from dqlite-client.h, and from SQLite.
 _OK, _SESSION_LOST, _ROW, _DONE = 0, 12, 100, 101
@@ -27,7 +31,8 @@ _SQLITE_CONSTRAINT = 19
 _c = ctypes.CDLL("libdqlite-client.so.1")
 for _type, _names in [
     (c_int64, "changes last_insert_rowid column_int64 column_size"), (c_double, "column_double"),
-    (c_char_p, "error_message column_name"), (c_void_p, "column_blob"), (None, "close finalize rollback"),
+    (c_char_p, "error_message column_name parameter_name"), (c_void_p, "column_blob"),
+    (None, "close finalize rollback interrupt clear_bindings"),
 ]:
     for _name in _names.split():
         getattr(_c, f"dqlite_client_{_name}").restype = _type
@@ -58,15 +63,21 @@ class SessionLost(OperationalError):
 
 class Connection:
     def __init__(self, addresses: str, database: str, timeout: float = 5) -> None:
-        self._handle = c_void_p()
-        self.close = weakref.finalize(self, _c.dqlite_client_close, self._handle)
+        """`timeout` limits each call, including its wait for the write lock, in seconds."""
+        self._handle, self._timeout_ms, self._is_set_up = c_void_p(), round(timeout * 1000), False
+        self._statements: dict[str, c_void_p] = {}
+        # close() waits for both a running call and interrupt(), which must not wait for each other.
+        self._call_lock, self._interrupt_lock = threading.Lock(), threading.RLock()
+        self._free = weakref.finalize(self, _free, self._handle, self._statements)
+        # Daemon threads still use their connections while the process exits.
+        self._free.atexit = False  # type: ignore[misc]  # The stubs omit this property.
         self._check(_c.dqlite_client_open(_string(addresses), _string(database), byref(self._handle)))
-        for option, value in (_SESSION, 1), (_HEARTBEATS, 1), (_CALL_TIMEOUT_MS, round(timeout * 1000)):
+        for option, value in (_SESSION, 1), (_HEARTBEATS, 1), (_CALL_TIMEOUT_MS, self._timeout_ms):
             self._check(_c.dqlite_client_set_option(self._client, option, c_int64(value)))
 
     @property
     def _client(self) -> c_void_p:
-        if not self.close.alive:
+        if not self._free.alive:
             raise ProgrammingError("the connection is closed")
         return self._handle
 
@@ -80,6 +91,53 @@ class Connection:
         error.is_overload = bool(_c.dqlite_client_error_is_overload(self._client))
         raise error
 
+    def _run(self, call: Callable[[], object]) -> None:
+        """Runs a blocking call. Python handles Ctrl-C only on the main thread, and not while that is in the library."""
+        thread, result = threading.current_thread(), Future[object]()
+        if thread is not threading.main_thread() or not thread.is_alive():
+            with self._call_lock:
+                call()
+            return
+
+        def work() -> None:
+            if result.set_running_or_notify_cancel():
+                try:
+                    self._run(call)
+                    result.set_result(None)
+                except BaseException as error:
+                    result.set_exception(error)
+
+        had_transaction = self.in_transaction
+        try:
+            threading.Thread(target=work, daemon=True).start()
+            result.exception()
+        except BaseException:
+            # An interrupt between two functions of the library has no effect, so repeat it.
+            while not (result.cancel() or result.done()):
+                self.interrupt()
+                wait([result], timeout=0.1)
+            if self._free.alive and self.in_transaction and not had_transaction:
+                self.rollback()
+            raise
+        try:
+            result.result()
+        finally:
+            # The traceback refers to this frame, so a cycle would keep a dropped connection open, with its lock.
+            result = Future()
+
+    def _prepare(self, sql: str) -> c_void_p:
+        """Returns a statement. Only its first use needs a round trip for this."""
+        if not self._is_set_up:
+            self._check(_c.dqlite_client_exec(self._client, b"PRAGMA busy_timeout = %d" % self._timeout_ms))
+            self._is_set_up = True
+        statement = self._statements.pop(sql, c_void_p())
+        if not statement:
+            self._check(_c.dqlite_client_prepare(self._client, _string(sql), byref(statement)))
+        self._statements[sql] = statement
+        if len(self._statements) > _CACHED_STATEMENTS:
+            _c.dqlite_client_finalize(self._statements.pop(next(iter(self._statements))))
+        return statement
+
     @property
     def in_transaction(self) -> bool:
         return bool(_c.dqlite_client_transaction_state(self._client))
@@ -87,19 +145,30 @@ class Connection:
     def cursor(self) -> "Cursor":
         return Cursor(self)
 
-    def execute(self, sql: str, parameters: Sequence[Value] = ()) -> "Cursor":
+    def execute(self, sql: str, parameters: Parameters = ()) -> "Cursor":
         return self.cursor().execute(sql, parameters)
 
     def commit(self) -> None:
         if self.in_transaction:
-            self._check(_c.dqlite_client_commit(self._client))
+            self._run(lambda: self._check(_c.dqlite_client_commit(self._client)))
 
     def rollback(self) -> None:
-        _c.dqlite_client_rollback(self._client)
+        self._run(lambda: _c.dqlite_client_rollback(self._client))
 
     def reset(self) -> None:
         """Begins a new session, without the settings of the old one."""
-        self._check(_c.dqlite_client_reset_session(self._client))
+        self._is_set_up = False
+        self._run(lambda: self._check(_c.dqlite_client_reset_session(self._client)))
+
+    def interrupt(self) -> None:
+        """Stops the running call, if there is one. Any thread may call this."""
+        with self._interrupt_lock:
+            if self._free.alive:
+                _c.dqlite_client_interrupt(self._handle)
+
+    def close(self) -> None:
+        with self._call_lock, self._interrupt_lock:
+            self._free()
 
 
 connect = Connection
@@ -115,12 +184,15 @@ class Cursor:
         self.description: list[tuple[str | None, ...]] | None = None
         self._rows: Iterator[Row] = iter(())
 
-    def execute(self, sql: str, parameters: Sequence[Value] = ()) -> Self:
+    def execute(self, sql: str, parameters: Parameters = ()) -> Self:
         self.close()
-        client, check, statement = self.connection._client, self.connection._check, c_void_p()
+        self.connection._run(lambda: self._execute(sql, parameters))
+        return self
+
+    def _execute(self, sql: str, parameters: Parameters) -> None:
+        client, check, statement = self.connection._client, self.connection._check, self.connection._prepare(sql)
         try:
-            check(_c.dqlite_client_prepare(client, _string(sql), byref(statement)))
-            for index, value in enumerate(parameters, 1):
+            for index, value in enumerate(_values(statement, parameters), 1):
                 check(_bind(statement, index, value))
             status = check(_c.dqlite_client_step(statement))
             columns, rows = range(_c.dqlite_client_column_count(statement)), []
@@ -129,13 +201,13 @@ class Cursor:
                 status = check(_c.dqlite_client_step(statement))
             names = [_c.dqlite_client_column_name(statement, index).decode() for index in columns]
         finally:
-            _c.dqlite_client_finalize(statement)
+            _c.dqlite_client_reset(statement)
+            _c.dqlite_client_clear_bindings(statement)
         self.description, self._rows = [(name, *[None] * 6) for name in names] or None, iter(rows)
         self.rowcount = len(rows) if names else _c.dqlite_client_changes(client)
         self.lastrowid = _c.dqlite_client_last_insert_rowid(client)
-        return self
 
-    def executemany(self, sql: str, rows: Iterable[Sequence[Value]]) -> Self:
+    def executemany(self, sql: str, rows: Iterable[Parameters]) -> Self:
         self.rowcount = sum(self.execute(sql, row).rowcount for row in rows)
         return self
 
@@ -153,6 +225,27 @@ class Cursor:
 
     def close(self) -> None:
         self._rows = iter(())
+
+
+def _free(client: c_void_p, statements: dict[str, c_void_p]) -> None:
+    for statement in statements.values():
+        _c.dqlite_client_finalize(statement)
+    _c.dqlite_client_close(client)
+
+
+def _values(statement: c_void_p, parameters: Parameters) -> Sequence[Value]:
+    count = _c.dqlite_client_parameter_count(statement)
+    if isinstance(parameters, Mapping):
+        names = [_c.dqlite_client_parameter_name(statement, index + 1) for index in range(count)]
+        if None in names:
+            raise ProgrammingError("a mapping needs parameters with names, such as :id")
+        try:
+            return [parameters[name[1:].decode()] for name in names]
+        except KeyError as error:
+            raise ProgrammingError(f"the parameter {error} has no value") from None
+    if not isinstance(parameters, Sequence) or len(parameters) != count:
+        raise ProgrammingError(f"the statement needs a mapping, or a sequence of {count} values")
+    return parameters
 
 
 def _string(text: str) -> bytes:
