@@ -2257,6 +2257,51 @@ void   dqlite__node_report__free_unpacked
   assert(message->base.descriptor == &dqlite__node_report__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__leader_setting__init
+                     (Dqlite__LeaderSetting         *message)
+{
+  static const Dqlite__LeaderSetting init_value = DQLITE__LEADER_SETTING__INIT;
+  *message = init_value;
+}
+size_t dqlite__leader_setting__get_packed_size
+                     (const Dqlite__LeaderSetting *message)
+{
+  assert(message->base.descriptor == &dqlite__leader_setting__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__leader_setting__pack
+                     (const Dqlite__LeaderSetting *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__leader_setting__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__leader_setting__pack_to_buffer
+                     (const Dqlite__LeaderSetting *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__leader_setting__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__LeaderSetting *
+       dqlite__leader_setting__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__LeaderSetting *)
+     protobuf_c_message_unpack (&dqlite__leader_setting__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__leader_setting__free_unpacked
+                     (Dqlite__LeaderSetting *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__leader_setting__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__definition_version__init
                      (Dqlite__DefinitionVersion         *message)
 {
@@ -4440,7 +4485,7 @@ const ProtobufCMessageDescriptor dqlite__await_change_request__descriptor =
   (ProtobufCMessageInit) dqlite__await_change_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__upload__field_descriptors[7] =
+static const ProtobufCFieldDescriptor dqlite__upload__field_descriptors[8] =
 {
   {
     "name",
@@ -4526,6 +4571,18 @@ static const ProtobufCFieldDescriptor dqlite__upload__field_descriptors[7] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "reindexes",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Upload, reindexes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__upload__field_indices_by_name[] = {
   6,   /* field[6] = cancels */
@@ -4533,13 +4590,14 @@ static const unsigned dqlite__upload__field_indices_by_name[] = {
   1,   /* field[1] = file_id */
   0,   /* field[0] = name */
   3,   /* field[3] = offset */
+  7,   /* field[7] = reindexes */
   5,   /* field[5] = replaces */
   2,   /* field[2] = size */
 };
 static const ProtobufCIntRange dqlite__upload__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor dqlite__upload__descriptor =
 {
@@ -4549,7 +4607,7 @@ const ProtobufCMessageDescriptor dqlite__upload__descriptor =
   "Dqlite__Upload",
   "dqlite",
   sizeof(Dqlite__Upload),
-  7,
+  8,
   dqlite__upload__field_descriptors,
   dqlite__upload__field_indices_by_name,
   1,  dqlite__upload__number_ranges,
@@ -5632,7 +5690,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[30] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[31] =
 {
   {
     "server_id",
@@ -5994,6 +6052,18 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[30]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "leader_settings",
+    40,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_leader_settings),
+    offsetof(Dqlite__NodeReport, leader_settings),
+    &dqlite__leader_setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -6012,6 +6082,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   13,   /* field[13] = disk_size */
   17,   /* field[17] = failure_domain */
   6,   /* field[6] = leader_id */
+  30,   /* field[30] = leader_settings */
   14,   /* field[14] = log_size */
   10,   /* field[10] = members */
   11,   /* field[11] = problem */
@@ -6027,11 +6098,12 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   28,   /* field[28] = warnings */
   18,   /* field[18] = weight */
 };
-static const ProtobufCIntRange dqlite__node_report__number_ranges[2 + 1] =
+static const ProtobufCIntRange dqlite__node_report__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 30, 25 },
-  { 0, 30 }
+  { 40, 30 },
+  { 0, 31 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -6041,11 +6113,62 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  30,
+  31,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
-  2,  dqlite__node_report__number_ranges,
+  3,  dqlite__node_report__number_ranges,
   (ProtobufCMessageInit) dqlite__node_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__leader_setting__field_descriptors[2] =
+{
+  {
+    "name",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LeaderSetting, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "text",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__LeaderSetting, text),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__leader_setting__field_indices_by_name[] = {
+  0,   /* field[0] = name */
+  1,   /* field[1] = text */
+};
+static const ProtobufCIntRange dqlite__leader_setting__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__leader_setting__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.LeaderSetting",
+  "LeaderSetting",
+  "Dqlite__LeaderSetting",
+  "dqlite",
+  sizeof(Dqlite__LeaderSetting),
+  2,
+  dqlite__leader_setting__field_descriptors,
+  dqlite__leader_setting__field_indices_by_name,
+  1,  dqlite__leader_setting__number_ranges,
+  (ProtobufCMessageInit) dqlite__leader_setting__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__definition_version__field_descriptors[3] =
@@ -6112,7 +6235,7 @@ const ProtobufCMessageDescriptor dqlite__definition_version__descriptor =
   (ProtobufCMessageInit) dqlite__definition_version__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__continuous_backup_report__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__continuous_backup_report__field_descriptors[7] =
 {
   {
     "location",
@@ -6174,18 +6297,44 @@ static const ProtobufCFieldDescriptor dqlite__continuous_backup_report__field_de
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "oldest_ms",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, oldest_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "retention_ms",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ContinuousBackupReport, retention_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__continuous_backup_report__field_indices_by_name[] = {
   2,   /* field[2] = behind */
   4,   /* field[4] = error */
   1,   /* field[1] = lag_ms */
   0,   /* field[0] = location */
+  5,   /* field[5] = oldest_ms */
+  6,   /* field[6] = retention_ms */
   3,   /* field[3] = stored_ms */
 };
 static const ProtobufCIntRange dqlite__continuous_backup_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor =
 {
@@ -6195,7 +6344,7 @@ const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor =
   "Dqlite__ContinuousBackupReport",
   "dqlite",
   sizeof(Dqlite__ContinuousBackupReport),
-  5,
+  7,
   dqlite__continuous_backup_report__field_descriptors,
   dqlite__continuous_backup_report__field_indices_by_name,
   1,  dqlite__continuous_backup_report__number_ranges,
@@ -6962,7 +7111,7 @@ const ProtobufCMessageDescriptor dqlite__rows_response__descriptor =
   (ProtobufCMessageInit) dqlite__rows_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__empty_response__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__empty_response__field_descriptors[2] =
 {
   {
     "unused",
@@ -6976,14 +7125,27 @@ static const ProtobufCFieldDescriptor dqlite__empty_response__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "rebuilt_indexes",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_STRING,
+    offsetof(Dqlite__EmptyResponse, n_rebuilt_indexes),
+    offsetof(Dqlite__EmptyResponse, rebuilt_indexes),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__empty_response__field_indices_by_name[] = {
+  1,   /* field[1] = rebuilt_indexes */
   0,   /* field[0] = unused */
 };
 static const ProtobufCIntRange dqlite__empty_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 2 }
 };
 const ProtobufCMessageDescriptor dqlite__empty_response__descriptor =
 {
@@ -6993,7 +7155,7 @@ const ProtobufCMessageDescriptor dqlite__empty_response__descriptor =
   "Dqlite__EmptyResponse",
   "dqlite",
   sizeof(Dqlite__EmptyResponse),
-  1,
+  2,
   dqlite__empty_response__field_descriptors,
   dqlite__empty_response__field_indices_by_name,
   1,  dqlite__empty_response__number_ranges,

@@ -391,4 +391,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("CheckedRead", Dqlite_CheckedRead.self) {
         UnsafeMutableRawPointer(dqlite__checked_read__unpack(nil, $0, $1))
     },
+    OracleMessage("LeaderSetting", Dqlite_LeaderSetting.self) {
+        UnsafeMutableRawPointer(dqlite__leader_setting__unpack(nil, $0, $1))
+    },
 ]

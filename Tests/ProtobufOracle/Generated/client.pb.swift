@@ -656,6 +656,8 @@ public nonisolated struct Dqlite_Upload: Sendable {
 
   public var cancels: Bool = false
 
+  public var reindexes: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1117,11 +1119,30 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._waiting = newValue}
   }
 
+  public var leaderSettings: [Dqlite_LeaderSetting] {
+    get {_storage._leaderSettings}
+    set {_uniqueStorage()._leaderSettings = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Dqlite_LeaderSetting: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var text: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Dqlite_DefinitionVersion: Sendable {
@@ -1154,6 +1175,10 @@ public nonisolated struct Dqlite_ContinuousBackupReport: Sendable {
   public var storedMs: UInt64 = 0
 
   public var error: String = String()
+
+  public var oldestMs: UInt64 = 0
+
+  public var retentionMs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1352,6 +1377,8 @@ public nonisolated struct Dqlite_EmptyResponse: Sendable {
   // methods supported on all messages.
 
   public var unused: UInt64 = 0
+
+  public var rebuiltIndexes: [String] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2504,7 +2531,7 @@ nonisolated extension Dqlite_AwaitChangeRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Dqlite_Upload: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Upload"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_id\0\u{1}size\0\u{1}offset\0\u{1}content\0\u{1}replaces\0\u{1}cancels\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}file_id\0\u{1}size\0\u{1}offset\0\u{1}content\0\u{1}replaces\0\u{1}cancels\0\u{1}reindexes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2519,6 +2546,7 @@ nonisolated extension Dqlite_Upload: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 5: try { try decoder.decodeSingularBytesField(value: &self.content) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.replaces) }()
       case 7: try { try decoder.decodeSingularBoolField(value: &self.cancels) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.reindexes) }()
       default: break
       }
     }
@@ -2546,6 +2574,9 @@ nonisolated extension Dqlite_Upload: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if self.cancels != false {
       try visitor.visitSingularBoolField(value: self.cancels, fieldNumber: 7)
     }
+    if self.reindexes != false {
+      try visitor.visitSingularBoolField(value: self.reindexes, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2557,6 +2588,7 @@ nonisolated extension Dqlite_Upload: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.content != rhs.content {return false}
     if lhs.replaces != rhs.replaces {return false}
     if lhs.cancels != rhs.cancels {return false}
+    if lhs.reindexes != rhs.reindexes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3236,7 +3268,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -3269,6 +3301,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _clusterID: String = String()
     var _warnings: [String] = []
     var _waiting: Bool = false
+    var _leaderSettings: [Dqlite_LeaderSetting] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -3309,6 +3342,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _clusterID = source._clusterID
       _warnings = source._warnings
       _waiting = source._waiting
+      _leaderSettings = source._leaderSettings
     }
   }
 
@@ -3357,6 +3391,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 32: try { try decoder.decodeSingularStringField(value: &_storage._clusterID) }()
         case 33: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
         case 34: try { try decoder.decodeSingularBoolField(value: &_storage._waiting) }()
+        case 40: try { try decoder.decodeRepeatedMessageField(value: &_storage._leaderSettings) }()
         default: break
         }
       }
@@ -3459,6 +3494,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if _storage._waiting != false {
         try visitor.visitSingularBoolField(value: _storage._waiting, fieldNumber: 34)
       }
+      if !_storage._leaderSettings.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._leaderSettings, fieldNumber: 40)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3498,10 +3536,46 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._clusterID != rhs_storage._clusterID {return false}
         if _storage._warnings != rhs_storage._warnings {return false}
         if _storage._waiting != rhs_storage._waiting {return false}
+        if _storage._leaderSettings != rhs_storage._leaderSettings {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_LeaderSetting: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".LeaderSetting"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}text\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.text) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if !self.text.isEmpty {
+      try visitor.visitSingularStringField(value: self.text, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_LeaderSetting, rhs: Dqlite_LeaderSetting) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.text != rhs.text {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3549,7 +3623,7 @@ nonisolated extension Dqlite_DefinitionVersion: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ContinuousBackupReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}location\0\u{3}lag_ms\0\u{1}behind\0\u{3}stored_ms\0\u{1}error\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}location\0\u{3}lag_ms\0\u{1}behind\0\u{3}stored_ms\0\u{1}error\0\u{3}oldest_ms\0\u{3}retention_ms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3562,6 +3636,8 @@ nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, Swif
       case 3: try { try decoder.decodeSingularBoolField(value: &self.behind) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.storedMs) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.error) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.oldestMs) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.retentionMs) }()
       default: break
       }
     }
@@ -3583,6 +3659,12 @@ nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, Swif
     if !self.error.isEmpty {
       try visitor.visitSingularStringField(value: self.error, fieldNumber: 5)
     }
+    if self.oldestMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.oldestMs, fieldNumber: 6)
+    }
+    if self.retentionMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.retentionMs, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3592,6 +3674,8 @@ nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, Swif
     if lhs.behind != rhs.behind {return false}
     if lhs.storedMs != rhs.storedMs {return false}
     if lhs.error != rhs.error {return false}
+    if lhs.oldestMs != rhs.oldestMs {return false}
+    if lhs.retentionMs != rhs.retentionMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4022,7 +4106,7 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_EmptyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".EmptyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}unused\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}unused\0\u{3}rebuilt_indexes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4031,6 +4115,7 @@ nonisolated extension Dqlite_EmptyResponse: SwiftProtobuf.Message, SwiftProtobuf
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.unused) }()
+      case 2: try { try decoder.decodeRepeatedStringField(value: &self.rebuiltIndexes) }()
       default: break
       }
     }
@@ -4040,11 +4125,15 @@ nonisolated extension Dqlite_EmptyResponse: SwiftProtobuf.Message, SwiftProtobuf
     if self.unused != 0 {
       try visitor.visitSingularUInt64Field(value: self.unused, fieldNumber: 1)
     }
+    if !self.rebuiltIndexes.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.rebuiltIndexes, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_EmptyResponse, rhs: Dqlite_EmptyResponse) -> Bool {
     if lhs.unused != rhs.unused {return false}
+    if lhs.rebuiltIndexes != rhs.rebuiltIndexes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -66,6 +66,7 @@ typedef struct Dqlite__RaiseVersionResponse Dqlite__RaiseVersionResponse;
 typedef struct Dqlite__ListSessionsResponse Dqlite__ListSessionsResponse;
 typedef struct Dqlite__SessionReport Dqlite__SessionReport;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
+typedef struct Dqlite__LeaderSetting Dqlite__LeaderSetting;
 typedef struct Dqlite__DefinitionVersion Dqlite__DefinitionVersion;
 typedef struct Dqlite__ContinuousBackupReport Dqlite__ContinuousBackupReport;
 typedef struct Dqlite__MemberReport Dqlite__MemberReport;
@@ -862,10 +863,14 @@ struct  Dqlite__Upload
    * replicated still succeeds.
    */
   protobuf_c_boolean cancels;
+  /*
+   * Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
+   */
+  protobuf_c_boolean reindexes;
 };
 #define DQLITE__UPLOAD__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__upload__descriptor) \
-    , (char *)protobuf_c_empty_string, 0, 0, 0, {0,NULL}, 0, 0 }
+    , (char *)protobuf_c_empty_string, 0, 0, 0, {0,NULL}, 0, 0, 0 }
 
 
 /*
@@ -1420,6 +1425,11 @@ struct  Dqlite__NodeReport
    * Whether the node has closed its files, and responds to no other request. `problem` says what it waits for.
    */
   protobuf_c_boolean waiting;
+  /*
+   * The settings that the node applies to the whole cluster while it leads, in a fixed order.
+   */
+  size_t n_leader_settings;
+  Dqlite__LeaderSetting **leader_settings;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1427,7 +1437,27 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+
+
+/*
+ * A setting that should have the same value on all members.
+ */
+struct  Dqlite__LeaderSetting
+{
+  ProtobufCMessage base;
+  /*
+   * The flag without its dashes, such as "backup-retention".
+   */
+  char *name;
+  /*
+   * The value in a form that does not depend on how it was written. It contains no key.
+   */
+  char *text;
+};
+#define DQLITE__LEADER_SETTING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__leader_setting__descriptor) \
+    , (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string }
 
 
 /*
@@ -1480,10 +1510,18 @@ struct  Dqlite__ContinuousBackupReport
    * A human-readable reason why changes are not stored or old objects are not deleted, or empty.
    */
   char *error;
+  /*
+   * The oldest moment that has not expired, in milliseconds since 1970. Zero if the node knows none.
+   */
+  uint64_t oldest_ms;
+  /*
+   * The node's own retention period in milliseconds. Followers set it too. Zero if the node is too old to send it.
+   */
+  uint64_t retention_ms;
 };
 #define DQLITE__CONTINUOUS_BACKUP_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__continuous_backup_report__descriptor) \
-    , (char *)protobuf_c_empty_string, 0, 0, 0, (char *)protobuf_c_empty_string }
+    , (char *)protobuf_c_empty_string, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0 }
 
 
 /*
@@ -1790,10 +1828,15 @@ struct  Dqlite__EmptyResponse
    * Always zero.
    */
   uint64_t unused;
+  /*
+   * After the last piece of an UploadRequest: the indexes that did not match their tables, and were rebuilt.
+   */
+  size_t n_rebuilt_indexes;
+  char **rebuilt_indexes;
 };
 #define DQLITE__EMPTY_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__empty_response__descriptor) \
-    , 0 }
+    , 0, 0,NULL }
 
 
 /*
@@ -2806,6 +2849,25 @@ Dqlite__NodeReport *
 void   dqlite__node_report__free_unpacked
                      (Dqlite__NodeReport *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__LeaderSetting methods */
+void   dqlite__leader_setting__init
+                     (Dqlite__LeaderSetting         *message);
+size_t dqlite__leader_setting__get_packed_size
+                     (const Dqlite__LeaderSetting   *message);
+size_t dqlite__leader_setting__pack
+                     (const Dqlite__LeaderSetting   *message,
+                      uint8_t             *out);
+size_t dqlite__leader_setting__pack_to_buffer
+                     (const Dqlite__LeaderSetting   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__LeaderSetting *
+       dqlite__leader_setting__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__leader_setting__free_unpacked
+                     (Dqlite__LeaderSetting *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__DefinitionVersion methods */
 void   dqlite__definition_version__init
                      (Dqlite__DefinitionVersion         *message);
@@ -3224,6 +3286,9 @@ typedef void (*Dqlite__SessionReport_Closure)
 typedef void (*Dqlite__NodeReport_Closure)
                  (const Dqlite__NodeReport *message,
                   void *closure_data);
+typedef void (*Dqlite__LeaderSetting_Closure)
+                 (const Dqlite__LeaderSetting *message,
+                  void *closure_data);
 typedef void (*Dqlite__DefinitionVersion_Closure)
                  (const Dqlite__DefinitionVersion *message,
                   void *closure_data);
@@ -3325,6 +3390,7 @@ extern const ProtobufCMessageDescriptor dqlite__raise_version_response__descript
 extern const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__session_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__leader_setting__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__definition_version__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__member_report__descriptor;

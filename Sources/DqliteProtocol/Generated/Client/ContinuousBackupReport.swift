@@ -14,6 +14,10 @@ public struct ContinuousBackupReport: Hashable, Sendable {
     public var storedMilliseconds: UInt64
     /// A human-readable reason why changes are not stored or old objects are not deleted, or empty.
     public var error: String
+    /// The oldest moment that has not expired, in milliseconds since 1970. Zero if the node knows none.
+    public var oldestMilliseconds: UInt64 = 0
+    /// The node's own retention period in milliseconds. Followers set it too. Zero if the node is too old to send it.
+    public var retentionMilliseconds: UInt64 = 0
 
     @inlinable
     public init(
@@ -46,6 +50,8 @@ extension ContinuousBackupReport: ProtobufMessage {
         if self.behind { size &+= 2 }
         if self.storedMilliseconds != 0 { size &+= 1 &+ varintSize(self.storedMilliseconds) }
         if !self.error.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.error.utf8.count) }
+        if self.oldestMilliseconds != 0 { size &+= 1 &+ varintSize(self.oldestMilliseconds) }
+        if self.retentionMilliseconds != 0 { size &+= 1 &+ varintSize(self.retentionMilliseconds) }
         return size
     }
 
@@ -56,6 +62,10 @@ extension ContinuousBackupReport: ProtobufMessage {
         if self.behind { writer.varint(1, key: ProtobufKey.behind) }
         if self.storedMilliseconds != 0 { writer.varint(self.storedMilliseconds, key: ProtobufKey.storedMilliseconds) }
         if !self.error.isEmpty { writer.string(self.error, key: ProtobufKey.error) }
+        if self.oldestMilliseconds != 0 { writer.varint(self.oldestMilliseconds, key: ProtobufKey.oldestMilliseconds) }
+        if self.retentionMilliseconds != 0 {
+            writer.varint(self.retentionMilliseconds, key: ProtobufKey.retentionMilliseconds)
+        }
     }
 
     @inlinable
@@ -68,6 +78,8 @@ extension ContinuousBackupReport: ProtobufMessage {
             case ProtobufKey.behind: self.behind = try reader.varint() != 0
             case ProtobufKey.storedMilliseconds: self.storedMilliseconds = try reader.varint()
             case ProtobufKey.error: self.error = try reader.string()
+            case ProtobufKey.oldestMilliseconds: self.oldestMilliseconds = try reader.varint()
+            case ProtobufKey.retentionMilliseconds: self.retentionMilliseconds = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -82,5 +94,7 @@ extension ContinuousBackupReport {
         @inlinable public static var behind: UInt32 { 24 }
         @inlinable public static var storedMilliseconds: UInt32 { 32 }
         @inlinable public static var error: UInt32 { 42 }
+        @inlinable public static var oldestMilliseconds: UInt32 { 48 }
+        @inlinable public static var retentionMilliseconds: UInt32 { 56 }
     }
 }

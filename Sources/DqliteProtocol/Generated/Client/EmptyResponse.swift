@@ -6,6 +6,8 @@ public import DqliteWire
 public struct EmptyResponse: Hashable, Sendable {
     /// Always zero.
     public var unused: UInt64
+    /// After the last piece of an UploadRequest: the indexes that did not match their tables, and were rebuilt.
+    public var rebuiltIndexes: [String] = []
 
     @inlinable
     public init(unused: UInt64 = 0) {
@@ -27,7 +29,10 @@ extension EmptyResponse: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        8
+        if !self.rebuiltIndexes.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "EmptyResponse.rebuiltIndexes")
+        }
+        return 8
     }
 
     @inlinable
@@ -38,6 +43,14 @@ extension EmptyResponse: DqliteMessage {
     @inlinable
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.unused = try reader.word()
+        self.rebuiltIndexes = []
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.rebuiltIndexes = []
+        return message
     }
 }
 
@@ -48,12 +61,14 @@ extension EmptyResponse: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.unused != 0 { size &+= 1 &+ varintSize(self.unused) }
+        for element in self.rebuiltIndexes { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.unused != 0 { writer.varint(self.unused, key: ProtobufKey.unused) }
+        for element in self.rebuiltIndexes { writer.string(element, key: ProtobufKey.rebuiltIndexes) }
     }
 
     @inlinable
@@ -62,6 +77,9 @@ extension EmptyResponse: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.unused: self.unused = try reader.varint()
+            case ProtobufKey.rebuiltIndexes:
+                reader.reserveCapacity(of: &self.rebuiltIndexes, key: key)
+                self.rebuiltIndexes.append(try reader.string())
             default: try reader.skip(key)
             }
         }
@@ -72,5 +90,6 @@ extension EmptyResponse {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var unused: UInt32 { 8 }
+        @inlinable public static var rebuiltIndexes: UInt32 { 18 }
     }
 }

@@ -65,6 +65,8 @@ public struct NodeReport: Hashable, Sendable {
     public var warnings: [String] = []
     /// Whether the node has closed its files, and responds to no other request. `problem` says what it waits for.
     public var waiting: Bool = false
+    /// The settings that the node applies to the whole cluster while it leads, in a fixed order.
+    public var leaderSettings: [LeaderSetting] = []
 
     @inlinable
     public init(
@@ -158,6 +160,7 @@ extension NodeReport: ProtobufMessage {
         if !self.clusterID.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.clusterID.utf8.count) }
         for element in self.warnings { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
         if self.waiting { size &+= 3 }
+        for element in self.leaderSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -195,6 +198,7 @@ extension NodeReport: ProtobufMessage {
         if !self.clusterID.isEmpty { writer.string(self.clusterID, key: ProtobufKey.clusterID) }
         for element in self.warnings { writer.string(element, key: ProtobufKey.warnings) }
         if self.waiting { writer.varint(1, key: ProtobufKey.waiting) }
+        for element in self.leaderSettings { writer.message(element, key: ProtobufKey.leaderSettings) }
     }
 
     @inlinable
@@ -241,6 +245,9 @@ extension NodeReport: ProtobufMessage {
                 reader.reserveCapacity(of: &self.warnings, key: key)
                 self.warnings.append(try reader.string())
             case ProtobufKey.waiting: self.waiting = try reader.varint() != 0
+            case ProtobufKey.leaderSettings:
+                reader.reserveCapacity(of: &self.leaderSettings, key: key)
+                self.leaderSettings.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -280,5 +287,6 @@ extension NodeReport {
         @inlinable public static var clusterID: UInt32 { 258 }
         @inlinable public static var warnings: UInt32 { 266 }
         @inlinable public static var waiting: UInt32 { 272 }
+        @inlinable public static var leaderSettings: UInt32 { 322 }
     }
 }

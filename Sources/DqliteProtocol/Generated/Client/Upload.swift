@@ -19,6 +19,8 @@ public struct Upload: Hashable, Sendable {
     /// Whether to give up the file instead. The response is that to the last piece: an import that is already being
     /// replicated still succeeds.
     public var cancels: Bool
+    /// Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
+    public var reindexes: Bool = false
 
     @inlinable
     public init(
@@ -57,6 +59,7 @@ extension Upload: ProtobufMessage {
         if !self.content.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.content.count) }
         if self.replaces { size &+= 2 }
         if self.cancels { size &+= 2 }
+        if self.reindexes { size &+= 2 }
         return size
     }
 
@@ -69,6 +72,7 @@ extension Upload: ProtobufMessage {
         if !self.content.isEmpty { writer.bytes(self.content, key: ProtobufKey.content) }
         if self.replaces { writer.varint(1, key: ProtobufKey.replaces) }
         if self.cancels { writer.varint(1, key: ProtobufKey.cancels) }
+        if self.reindexes { writer.varint(1, key: ProtobufKey.reindexes) }
     }
 
     @inlinable
@@ -83,6 +87,7 @@ extension Upload: ProtobufMessage {
             case ProtobufKey.content: self.content = [UInt8](try reader.bytes())
             case ProtobufKey.replaces: self.replaces = try reader.varint() != 0
             case ProtobufKey.cancels: self.cancels = try reader.varint() != 0
+            case ProtobufKey.reindexes: self.reindexes = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -99,5 +104,6 @@ extension Upload {
         @inlinable public static var content: UInt32 { 42 }
         @inlinable public static var replaces: UInt32 { 48 }
         @inlinable public static var cancels: UInt32 { 56 }
+        @inlinable public static var reindexes: UInt32 { 64 }
     }
 }

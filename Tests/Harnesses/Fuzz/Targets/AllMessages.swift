@@ -133,4 +133,5 @@ public let allMessages: [any WireMessage.Type] = [
     StatementEnd.self,
     OptimisticBatchRequest.self,
     CheckedRead.self,
+    LeaderSetting.self,
 ]
