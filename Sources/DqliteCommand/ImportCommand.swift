@@ -36,6 +36,9 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "With --members: replace all data of the database if it exists.")
     var replace = false
 
+    @Flag(help: "Rebuild indexes that have other rows than their tables. Rows that a damaged table lacks stay lost.")
+    var reindex: Bool = false
+
     @Option(help: "The directory for a new node's data. It must not exist, or contain only imported databases.")
     var dataDir: String?
 
@@ -120,14 +123,15 @@ struct ImportCommand: AsyncParsableCommand {
             try await self.cluster.withLeader { leader throws(DqliteError) in
                 hasBegun = true
                 for (name, file) in databases where !Task.isCancelled {
-                    try await leader.importDatabase(
-                        name, from: file, replacing: self.replace, timeout: .seconds(86_400)
+                    let rebuilt: [String] = try await leader.importDatabase(
+                        name, from: file, replacing: self.replace, reindexes: self.reindex, timeout: .seconds(86_400)
                     ) { done, total in
                         guard done < total else { return line.work.report("Checking and replicating the database") }
                         line.work.report("Sending the database", done: done, of: total)
                     }
                     count += 1
                     line.print("The database \(Terminal.safe(name)) is imported.")
+                    Self.warn(ofRebuilt: rebuilt, in: name)
                 }
             }
         } catch is DatabaseFailure where Task.isCancelled {
@@ -154,15 +158,19 @@ struct ImportCommand: AsyncParsableCommand {
         let node = DqliteNode(configuration: configuration, logger: Logger(label: "dqlite"))
         let line = ProgressLine("Opening the database")
         defer { line.end() }
-        let notes = try await node.importDatabases(databases, work: line.work)
+        let notes = try await node.importDatabases(databases, reindexes: self.reindex, work: line.work)
         line.end()
         for ((name, _), notes) in zip(databases, notes) {
             Self.warn(of: notes.missing, in: name)
-            for index in notes.rebuilt {
-                StandardStreams.report(
-                    "warning: rebuilt the index \(Terminal.safe(index)) of \(Terminal.safe(name)), because this "
-                        + "version of SQLite computes other values for it.")
-            }
+            Self.warn(ofRebuilt: notes.rebuilt, in: name)
+        }
+    }
+
+    private static func warn(ofRebuilt indexes: [String], in name: String) {
+        for index in indexes {
+            StandardStreams.report(
+                "warning: rebuilt the index \(Terminal.safe(index)) of \(Terminal.safe(name)), which did not match its "
+                    + "table. Unless another version of SQLite has written the file, check the rows of that table.")
         }
     }
 

@@ -81,7 +81,12 @@ extension DqliteClient {
         do throws(DqliteError) {
             // Use another connection, so that the file delays no statements.
             try await self.cluster.withLeader { leader throws(DqliteError) in
-                try await leader.importDatabase(name, from: path, replacing: replacing, timeout: timeout)
+                let rebuilt: [String] = try await leader.importDatabase(
+                    name, from: path, replacing: replacing, timeout: timeout)
+                guard !rebuilt.isEmpty else { return }
+                self.logger.warning(
+                    "An import has rebuilt indexes; check their tables unless another SQLite has written the file",
+                    metadata: ["dqlite.database": "\(name)", "indexes": "\(rebuilt.joined(separator: ", "))"])
             }
         } catch {
             throw error.at(file: file, line: line)

@@ -7,17 +7,20 @@ extension DqliteConnection {
     /// Sends a SQLite file to this node, which must be the leader, and waits until it is imported.
     ///
     /// - Parameters:
+    ///   - reindexes: Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
     ///   - timeout: The time limit for checking the file and for replicating it.
     ///   - progress: Receives the number of bytes that were sent, and their total.
+    /// - Returns: The indexes that the leader has rebuilt.
+    @discardableResult
     package func importDatabase(
-        _ name: String, from path: String, replacing: Bool, timeout: Duration,
+        _ name: String, from path: String, replacing: Bool, reindexes: Bool = false, timeout: Duration,
         progress: (_ done: Int, _ total: Int) -> Void = { _, _ in }
-    ) async throws(DqliteError) {
+    ) async throws(DqliteError) -> [String] {
         let source = try await Self.blocking { () throws(DqliteError) in try ImportedFile(path) }
         var upload = Upload(name: name, fileID: .random(in: 1...UInt64.max), size: UInt64(source.size))
-        upload.replaces = replacing
+        (upload.replaces, upload.reindexes) = (replacing, reindexes)
         var offset = 0
-        while offset < source.size {
+        while true {
             upload.offset = UInt64(offset)
             upload.content = try await Self.blocking { [offset] () throws(DqliteError) in try source.piece(at: offset) }
             offset += upload.content.count
@@ -25,7 +28,10 @@ extension DqliteConnection {
             let isLast = offset == source.size
             do throws(DqliteError) {
                 let options = DqliteCallOptions(timeout: isLast ? timeout : .seconds(60))
-                if try await self.askIfSupported(UploadRequest(piece: upload), options) != nil { continue }
+                if let response = try await self.askIfSupported(UploadRequest(piece: upload), options) {
+                    if isLast { return response.rebuiltIndexes }
+                    continue
+                }
             } catch {
                 if error.code == .cancelled || error.code == .deadlineExceeded {
                     return try await self.cancel(upload, isComplete: isLast, because: error)
@@ -38,11 +44,13 @@ extension DqliteConnection {
     }
 
     /// Asks the node to give up an import, and throws `error` unless it is too late for that.
-    private func cancel(_ upload: Upload, isComplete: Bool, because error: DqliteError) async throws(DqliteError) {
+    private func cancel(_ upload: Upload, isComplete: Bool, because error: DqliteError) async throws(DqliteError)
+        -> [String]
+    {
         let request = UploadRequest(piece: Upload(name: upload.name, fileID: upload.fileID, cancels: true))
         // This task is canceled, so it could send nothing.
         let result = await Task { try await self.askIfSupported(request, .init(timeout: .seconds(600))) }.result
-        guard case .failure(let failure) = result else { return }
+        guard case .failure(let failure) = result else { return (try? result.get())?.rebuiltIndexes ?? [] }
         let server = (failure as? DqliteError)?.server
         let isKnown = server?.extendedResultCode == FailureCode.interrupted
         throw error.with(outcome: isKnown || !isComplete ? .notCommitted : .unknown)

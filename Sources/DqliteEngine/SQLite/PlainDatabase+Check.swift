@@ -89,16 +89,15 @@ extension PlainDatabase {
     ///
     /// - Returns: The reason why SQLite cannot evaluate the schema, or `nil` if the check is complete.
     private func obstacle(to check: String) throws(EngineError) -> String? {
-        var computed: [String]?
+        var rebuildable: [String]?
         do throws(EngineError) {
             try self.forEachRow(of: check) { row throws(EngineError) in
                 // A violated constraint looks like "NULL value in t.a" or "non-INTEGER value in t.a".
                 if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
-                computed = computed ?? (try? self.computedIndexes()) ?? []
-                if !row.hasPrefix("***"), let index = computed?.first(where: { row.hasSuffix(" index " + $0) }) {
-                    self.staleIndexes.insert(index)
-                    return
-                }
+                rebuildable = rebuildable ?? (try? self.rebuildableIndexes()) ?? []
+                // A name in a complaint only selects a suspect. An import checks the file again after the rebuild.
+                let suspects: [String] = (rebuildable ?? []).filter { " \(row) ".contains(" \($0) ") }
+                if !row.hasPrefix("***"), !suspects.isEmpty { return self.staleIndexes.formUnion(suspects) }
                 let line = row.split(separator: "\n").first { !$0.hasPrefix("***") } ?? ""
                 let problem = line.replacingControls(with: " ")
                 let cause = self.definitions.isEmpty ? "" : ", or it was written with other functions or collations"

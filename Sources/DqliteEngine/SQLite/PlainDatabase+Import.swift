@@ -5,14 +5,16 @@ internal import DqliteProtocol
 extension PlainDatabase {
     /// Checks a database, and writes a durable copy in the format of a node. Creates no file next to the database.
     ///
-    /// - Parameter found: Receives the definitions on which the schema depends, and the indexes that are rebuilt.
+    /// - Parameters:
+    ///   - reindexes: Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
+    ///   - found: Receives the definitions on which the schema depends, and the indexes that are rebuilt.
     /// - Returns: The digest of the copy.
     package static func convert(
         _ file: String, to path: String, interruption: Interruption, definitions: Definitions = .none,
-        found: (DefinitionRecord, _ rebuilt: [String]) -> Void = { _, _ in }
+        reindexes: Bool = false, found: (DefinitionRecord, _ rebuilt: [String]) -> Void = { _, _ in }
     ) throws(EngineError) -> UInt64 {
         try Self.read(file, interruption, definitions) { source throws(EngineError) in
-            let (canEvaluateSchema, hasFormat) = try source.examine()
+            let (canEvaluateSchema, hasFormat) = try source.examine(reindexes: reindexes)
             found(try source.definitionRecord(), source.staleIndexes.sorted())
             try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
             try source.rebuildStaleIndexes(in: path)
@@ -42,15 +44,17 @@ extension PlainDatabase {
 
     /// Checks a database that nothing changes, and converts it if its pages do not have the format of a node.
     ///
-    /// - Parameter found: Receives the definitions on which the schema depends, and the indexes that are rebuilt.
+    /// - Parameters:
+    ///   - reindexes: Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
+    ///   - found: Receives the definitions on which the schema depends, and the indexes that are rebuilt.
     /// - Returns: `file` or `path`.
     package static func prepare(
         _ file: String, orCopyTo path: String, interruption: Interruption, definitions: Definitions = .none,
-        found: (DefinitionRecord, _ rebuilt: [String]) -> Void = { _, _ in }
+        reindexes: Bool = false, found: (DefinitionRecord, _ rebuilt: [String]) -> Void = { _, _ in }
     ) throws(EngineError) -> String {
         let source = try PlainDatabase(
             file, options: "mode=ro&immutable=1", interruption: interruption, definitions: definitions)
-        let (canEvaluateSchema, hasFormat) = try source.examine()
+        let (canEvaluateSchema, hasFormat) = try source.examine(reindexes: reindexes)
         found(try source.definitionRecord(), source.staleIndexes.sorted())
         if hasFormat, source.staleIndexes.isEmpty { return file }
         try source.copy(to: path, canEvaluateSchema: canEvaluateSchema, hasFormat: hasFormat)
@@ -110,12 +114,14 @@ extension PlainDatabase {
     }
 
     /// Throws an error if the database is damaged, or if no conversion gives it the format of a node.
-    private func examine() throws(EngineError) -> (canEvaluateSchema: Bool, hasFormat: Bool) {
+    private func examine(reindexes: Bool) throws(EngineError) -> (canEvaluateSchema: Bool, hasFormat: Bool) {
+        self.reindexes = reindexes
         let canEvaluateSchema: Bool
         do throws(EngineError) { canEvaluateSchema = try self.check() } catch {
             throw self.newerSchema(causing: error).map { EngineError(code: FailureCode.cannotOpen, quoting: $0) }
                 ?? error
         }
+        try self.checkRowsOfIndexes()
         try self.checkStoredColumns()
         guard try self.run("PRAGMA encoding") == ["UTF-8"] else {
             throw Self.failure("it contains UTF-16; send it as SQL with \"dqlite sql\"")

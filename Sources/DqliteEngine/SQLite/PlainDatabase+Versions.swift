@@ -4,14 +4,14 @@ internal import DqliteProtocol
 
 /// Tells the differences between versions of SQLite from damage (rule 78).
 extension PlainDatabase {
-    /// Returns the indexes whose entries depend on expressions, if these use only functions that every SQLite has.
-    /// Rule 67 covers the other names.
-    func computedIndexes() throws(EngineError) -> [String] {
+    /// Returns the indexes whose entries depend on expressions, or all with ``reindexes``. Their expressions use only
+    /// functions that every SQLite has, because rule 67 covers the other names.
+    func rebuildableIndexes() throws(EngineError) -> [String] {
         let query = """
             SELECT i.name, ifnull(s.sql, ''), t.sql, EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE hidden = 2)
             FROM sqlite_schema AS t CROSS JOIN pragma_index_list(t.name) AS i
-                LEFT JOIN sqlite_schema AS s ON s.type = 'index' AND s.name = i.name
-            WHERE t.type = 'table' AND t.rootpage > 0 AND (i.partial OR EXISTS (
+                JOIN sqlite_schema AS s ON s.type = 'index' AND s.name = i.name
+            WHERE t.type = 'table' AND t.rootpage > 0 AND (\(self.reindexes ? 1 : 0) OR i.partial OR EXISTS (
                 SELECT 1 FROM pragma_index_xinfo(i.name) AS c WHERE c.cid = -2
                     OR c.cid IN (SELECT cid FROM pragma_table_xinfo(t.name) WHERE hidden = 2)))
             """
@@ -31,11 +31,44 @@ extension PlainDatabase {
     var staleness: String? {
         guard !self.staleIndexes.isEmpty else { return nil }
         let names = self.staleIndexes.sorted().map(\.debugDescription).joined(separator: ", ")
-        return "SQLite \(SQLiteVersion.running) computes other values for the index \(names) than the program that has "
-            + "built it; an import or REINDEX rebuilds it; \(SQLiteVersion.advice)"
+        return "SQLite \(SQLiteVersion.running) computes other values for the index \(names) than it contains; if "
+            + "another version has built it, run REINDEX; otherwise, check its table; \(SQLiteVersion.advice)"
     }
 
-    /// Builds ``staleIndexes`` again in a copy of this database.
+    /// Throws an error if an index differs from its table in more than computed keys. Call this after the check.
+    ///
+    /// A rebuild would destroy the only evidence that the table has lost rows.
+    func checkRowsOfIndexes() throws(EngineError) {
+        // Another program may be writing the file.
+        try self.run("BEGIN")
+        defer { _ = try? self.run("ROLLBACK") }
+        let names: Set<String>
+        do throws(EngineError) { names = Set(try self.rebuildableIndexes()) } catch {
+            guard error.code == UInt64(SQLITE_ERROR), self.staleIndexes.isEmpty else { throw error }
+            return
+        }
+        for name in names.union(self.staleIndexes).sorted() {
+            let isStale: Bool = self.staleIndexes.contains(name)
+            do throws(EngineError) {
+                let index = try IndexRows(name, in: self)
+                guard isStale || !self.uncheckedTables.contains(index.table.quoted(with: "'")) else { continue }
+                if try index.hasRightCount(), try isStale ? index.differsOnlyInComputedKeys() : true { continue }
+            } catch {
+                guard error.code == UInt64(SQLITE_ERROR) || error.code == FailureCode.corrupt else { throw error }
+                // Without a comparison, the result of SQLite's check stands.
+                if !isStale, error.code != FailureCode.corrupt { continue }
+            }
+            guard self.reindexes else {
+                throw EngineError(
+                    code: FailureCode.corrupt,
+                    quoting: "the database may be damaged: the index \(name.debugDescription) has other rows than its "
+                        + #"table; use another copy, or check the table and run "dqlite import --reindex""#)
+            }
+            self.staleIndexes.insert(name)
+        }
+    }
+
+    /// Builds ``staleIndexes`` again in a copy of this database, which must then pass the check without exceptions.
     func rebuildStaleIndexes(in path: String) throws(EngineError) {
         guard !self.staleIndexes.isEmpty else { return }
         let copy = try PlainDatabase(
@@ -48,6 +81,11 @@ extension PlainDatabase {
                         + "\(index.debugDescription), and cannot rebuild it: \(error.message)")
             }
         }
+        try copy.check()
+        guard let index = copy.staleIndexes.min() else { return }
+        throw EngineError(
+            code: FailureCode.corrupt,
+            quoting: "the database is damaged: it fails the check even after a rebuild of \(index.debugDescription)")
     }
 
     /// Explains an error of the check if this SQLite cannot parse a schema that a newer one has written.

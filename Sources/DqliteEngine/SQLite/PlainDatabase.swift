@@ -30,8 +30,10 @@ package final class PlainDatabase {
     var uncheckedTables: Set<String> = []
     /// The names of SQLite that ``check(mayBeReplaced:)`` had to do without.
     var doubtedNames: Set<DefinitionKey> = []
-    /// The indexes whose values ``check(mayBeReplaced:)`` has computed differently than their author.
+    /// The indexes that do not match their tables, because of damage or of another version of SQLite.
     var staleIndexes: Set<String> = []
+    /// Whether the operator has asked to rebuild all such indexes, including those on plain columns.
+    var reindexes: Bool = false
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
     init(

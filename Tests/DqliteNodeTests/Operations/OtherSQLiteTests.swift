@@ -1,5 +1,6 @@
 import DqliteProtocol
 import Foundation
+import NodeProcess
 import TestSupport
 import TestTraits
 import Testing
@@ -40,8 +41,7 @@ import Testing
             .importDatabases([("shop", path + "/shop.db")])[0].rebuilt
     }
 
-    /// The partial index lacks rows, because the integrity check of SQLite 3.54 accepts one that has too many.
-    @Test(arguments: ["(gross)", "(round(net, 2))", "(tax) WHERE round(net, 2) <= 1"])
+    @Test(arguments: ["(gross)", "(round(net, 2))", "(tax, round(net, 2)) WHERE tax > 3"])
     func staleIndexIsNamedOrRebuilt(columns: String) async throws {
         try await withTemporaryDirectoryAsync { path in
             try self.write(path + "/shop.db", "CREATE INDEX \"by index\" ON item " + columns)
@@ -73,6 +73,96 @@ import Testing
             #expect(error?.message.contains(problem) == true)
         }
     }
+
+    /// Writes a file whose table lacks a change that its index has, as after a `cp` of a file in use.
+    private func tear(_ file: String, index: String, options: String = "", change: String = Self.insert) throws {
+        try PlainSQLite.rows(
+            in: file,
+            """
+            CREATE TABLE u (id INTEGER PRIMARY KEY, email, team, deleted) \(options); CREATE INDEX \(index);
+            INSERT INTO u (id, email) VALUES (1, 'a')
+            """)
+        let old: Data = try Data(contentsOf: URL(filePath: file))
+        try PlainSQLite.rows(in: file, change)
+        var new: Data = try Data(contentsOf: URL(filePath: file))
+        new.replaceSubrange(4096..<8192, with: old[4096..<8192])
+        try new.write(to: URL(filePath: file))
+    }
+
+    private static let insert: String = "INSERT INTO u (id, email) VALUES (2, 'b'), (3, 'c')"
+    private static let tears: [[String]] = [
+        ["e ON u (email) WHERE deleted IS NULL", Self.insert],
+        ["e ON u (email) WHERE deleted IS NULL", "UPDATE u SET email = 'b'"],
+        ["e ON u (lower(email)) WHERE deleted IS NULL", Self.insert],
+        ["e ON u (lower(email))", Self.insert],
+        ["e ON u (lower(email))", "UPDATE u SET id = 2"],
+        ["e ON u (team, lower(email))", "UPDATE u SET team = 2"],
+        // The name of the sound index is a word of SQLite's complaint about the other one.
+        ["missing ON u (lower(email)); CREATE INDEX e ON u (team)", "UPDATE u SET team = 2"],
+    ]
+
+    @Test(arguments: tears, ["", "WITHOUT ROWID"])
+    func importRefusesATornFile(tear: [String], options: String) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try self.tear(path + "/shop.db", index: tear[0], options: options, change: tear[1])
+            let error = await #expect(throws: DqliteNodeError.self) { try await self.importing(path) }
+            #expect(error?.message.contains("damaged") == true)
+        }
+    }
+
+    @Test(.blocking, arguments: ["e ON u (email) WHERE deleted IS NULL", "e ON u (email)"])
+    func operatorCanAskForTheRebuild(index: String) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try self.tear(path + "/shop.db", index: index)
+            try await Tool.withNode(in: path) { node in
+                for target in [["--members", "\(node.address)"], ["--data-dir", path + "/new"]] {
+                    let command: [String] = ["import", "shop", path + "/shop.db"] + target
+                    let refused = try await Tool.run(command)
+                    #expect(refused.status == 1 && refused.errors.contains("damaged"), "\(refused)")
+                    let asked = try await Tool.run(command + ["--reindex"])
+                    #expect(asked.status == 0 && asked.errors.contains("rebuilt the index e of shop"), "\(asked)")
+                }
+            }
+        }
+    }
+
+    #if os(Linux)
+        /// The two versions round this number differently in its last bit.
+        @Test(
+            .fullSizeOnly, .realTime("other versions of SQLite"), arguments: [["3.40", "newest"], ["newest", "3.40"]])
+        func dataOfARealVersionIsSavedAndImportedByAnother(versions: [String]) async throws {
+            let script: String = URL(filePath: #filePath + "/../../../../scripts/with-sqlite").standardized.path
+            func start(_ version: String, _ arguments: [String]) throws -> ChildProcess {
+                try ChildProcess([script, version, Tool.url.path] + arguments, environment: Tool.environment)
+            }
+            try await withTemporaryDirectoryAsync { path in
+                let old = try start(versions[0], ChildProcess.nodeArguments(in: path + "/node"))
+                defer { old.kill() }
+                let sql: String = """
+                    CREATE TABLE place (id INTEGER PRIMARY KEY, lat REAL); CREATE INDEX near ON place (round(lat, 6));
+                    INSERT INTO place VALUES (1, 39.985792)
+                    """
+                let first: String = "--members=\(try await old.ready().address)"
+                try #require(try await Tool.run(["sql", first, "a", sql]).status == 0)
+                try await old.stop()
+
+                let new = try start(versions[1], ChildProcess.nodeArguments(in: path + "/node"))
+                defer { new.kill() }
+                let members: String = "--members=\(try await new.ready().address)"
+                let saved = try await start(versions[1], ["backup", members, "a", path + "/a.db"]).end()
+                try #require(saved.status == 0 && saved.errors.contains(#"index "near""#), "\(saved)")
+                try self.tear(path + "/torn.db", index: "e ON u (email) WHERE deleted IS NULL")
+                for target in [members, "--data-dir=\(path)/new"] {
+                    let sound = try await start(versions[1], ["import", target, "b", path + "/a.db"]).end()
+                    #expect(sound.status == 0 && sound.errors.contains("rebuilt the index near"), "\(sound)")
+                    let torn = try await start(versions[1], ["import", target, "c", path + "/torn.db"]).end()
+                    #expect(torn.status == 1 && torn.errors.contains("damaged"), "\(torn)")
+                }
+                let checked = try await start(versions[1], ["backup", members, "b", path + "/b.db"]).end()
+                #expect(checked.status == 0 && !checked.errors.contains("warning"), "\(checked)")
+            }
+        }
+    #endif
 
     @Test func schemaOfANewerSQLiteIsNoDamage() async throws {
         try await withTemporaryDirectoryAsync { path in

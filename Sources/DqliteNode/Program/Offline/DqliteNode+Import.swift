@@ -9,7 +9,7 @@ extension DqliteNode {
     package struct ImportNotes: Sendable {
         /// The definitions that the database needs and the node lacks, such as "the function fold".
         package var missing: [String] = []
-        /// The indexes for which this version of SQLite computes other values.
+        /// The indexes that did not match their tables.
         package var rebuilt: [String] = []
     }
 
@@ -18,10 +18,12 @@ extension DqliteNode {
     ///
     /// Call this before ``run()``. If it fails or the task is canceled, the directory remains as it was.
     ///
-    /// - Parameter databases: The name of each database, and the path of a SQLite file, which does not change.
+    /// - Parameters:
+    ///   - databases: The name of each database, and the path of a SQLite file, which does not change.
+    ///   - reindexes: Whether to rebuild indexes that do not match their tables, even if a file may be damaged.
     /// - Returns: The notes for each of them.
     package func importDatabases(
-        _ databases: [(name: String, path: String)], work: WorkProgress = WorkProgress()
+        _ databases: [(name: String, path: String)], reindexes: Bool = false, work: WorkProgress = WorkProgress()
     ) async throws -> [ImportNotes] {
         try self.checkNotRun()
         guard !databases.isEmpty else { return [] }
@@ -30,7 +32,7 @@ extension DqliteNode {
                 return try DatabaseImport(
                     databases: try databases.map { (try Engine.checkedFileName(of: $0.name), $0.path) },
                     configuration: configuration, definitions: self.loadedDefinitions, interruption: interruption,
-                    work: work
+                    reindexes: reindexes, work: work
                 ).run().map(\.notes)
             } catch let error as EngineError {
                 throw DqliteNodeError(.engine, error.message)
@@ -49,6 +51,7 @@ private struct DatabaseImport {
     let configuration: DqliteNodeConfiguration
     let definitions: LoadedDefinitions
     let interruption: PlainDatabase.Interruption
+    let reindexes: Bool
     let work: WorkProgress
 
     /// A checked file in the format of a node.
@@ -197,7 +200,7 @@ private struct DatabaseImport {
         let definitions = try self.definitions.get()
         do throws(EngineError) {
             let digest = try PlainDatabase.convert(
-                file, to: path, interruption: self.interruption, definitions: definitions
+                file, to: path, interruption: self.interruption, definitions: definitions, reindexes: self.reindexes
             ) { record, rebuilt in
                 copy.progress.definitions = record.bytes
                 copy.notes = .init(

@@ -134,7 +134,7 @@ extension NodeState {
         guard self.isLeader else { return .now(EngineError.notLeader.response) }
         guard let uploads = self.administration?.uploads else { return .now(EngineError.unknownRequest.response) }
         @Sendable func begin(_ respond: @escaping @Sendable (Response.AnyBody) -> Void) {
-            uploads.receive(piece) { respond($0.map { .empty(EmptyResponse()) }.response) }
+            uploads.receive(piece) { respond($0.map { .empty($0) }.response) }
         }
         // The first piece is rejected if the database exists.
         return piece.offset == 0 && !piece.cancels ? self.whenCurrent { begin($0) } : .later(begin)

@@ -10,7 +10,7 @@ import Synchronization
 
 /// Receives SQLite files in pieces, checks them, and imports each one in a single transaction.
 final class Uploads: Sendable {
-    typealias Completion = @Sendable (Result<Void, EngineError>) -> Void
+    typealias Completion = @Sendable (Result<EmptyResponse, EngineError>) -> Void
 
     static let maximumCount = 4
     private static let idleLimit = Duration.seconds(60)
@@ -69,7 +69,7 @@ final class Uploads: Sendable {
         NIOThreadPool.singleton.submit { _ in
             if piece.cancels { return self.cancel(piece, completion) }
             do throws(EngineError) {
-                guard let file = try self.store(piece) else { return completion(.success(())) }
+                guard let file = try self.store(piece) else { return completion(.success(EmptyResponse())) }
                 guard !self.threads.start({ self.finish(file, completion) }) else { return }
                 self.end(file)
                 throw .busy("cannot start a thread")
@@ -169,7 +169,7 @@ final class Uploads: Sendable {
         }
     }
 
-    private func end(_ file: Pending, _ result: Result<Void, EngineError> = .failure(Uploads.canceled)) {
+    private func end(_ file: Pending, _ result: Result<EmptyResponse, EngineError> = .failure(Uploads.canceled)) {
         self.files.withLock { $0[file.first.fileID] = nil }
         for waiter in file.waiters.withLock({ exchange(&$0, with: []) }) { waiter(result) }
     }
@@ -179,18 +179,20 @@ final class Uploads: Sendable {
         let metadata: Logger.Metadata = ["dqlite.database": "\(name)", "dqlite.bytes": "\(file.first.size)"]
         self.logger.notice("Checking and importing a database", metadata: metadata)
         let outcome = file.outcome
+        var response = EmptyResponse()
         do throws(EngineError) {
             guard let definitions = self.engines.engine?.definitions else { throw .isReceiving }
             let path: String
             var record = DefinitionRecord()
             do throws(EngineError) {
                 path = try PlainDatabase.prepare(
-                    file.path, orCopyTo: file.path + ".copy", interruption: file.interruption, definitions: definitions
+                    file.path, orCopyTo: file.path + ".copy", interruption: file.interruption,
+                    definitions: definitions, reindexes: file.first.reindexes
                 ) { found, rebuilt in
-                    record = found
+                    (record, response.rebuiltIndexes) = (found, rebuilt)
                     guard !rebuilt.isEmpty else { return }
                     self.logger.warning(
-                        "Rebuilding indexes for which this version of SQLite computes other values",
+                        "Rebuilding indexes that do not match their tables",
                         metadata: ["dqlite.database": "\(name)", "indexes": "\(rebuilt.joined(separator: ", "))"])
                 }
             } catch {
@@ -211,7 +213,8 @@ final class Uploads: Sendable {
             outcome.withLock { $0 = .failure(error) }
         }
         // Wait here, because removing a large file would block a thread of the engine.
-        let result = outcome.wait { $0 }
+        let ended: Result<Void, EngineError> = outcome.wait { $0 }
+        let result: Result<EmptyResponse, EngineError> = ended.map { response }
         if case .success = result { self.logger.notice("Imported a database", metadata: metadata) }
         self.end(file, result)
         completion(result)
