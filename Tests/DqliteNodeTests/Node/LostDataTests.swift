@@ -230,6 +230,40 @@ private final class ByteLimit: ChannelInboundHandler {
         }
     }
 
+    /// The retired machine has the first address of the sorted list, so that the others ask it first.
+    @Test func membersStartAndReturnBesideAForeignNode() async throws {
+        try await self.withMembers(4) { nodes in
+            try await self.waitForVoters(nodes)
+            let sorted: [Member] = nodes.sorted { "\($0.configuration.address)" < "\($1.configuration.address)" }
+            let (retired, members): (Member, [Member]) = (sorted[0], Array(sorted[1...]))
+            func remove(_ member: Member) async throws {
+                let id: UInt64 = try #require(member.node.status?.id)
+                await member.stop()
+                let cluster = DqliteCluster(members: members.map(\.configuration.address), logger: Self.logger)
+                try await BackupSite.wait { (try? await cluster.remove(id)) != nil }
+            }
+            try await self.withClient(members) { try await $0.execute("CREATE TABLE t AS SELECT 7 AS n") }
+            try await remove(retired)
+            try await retired.restart(losesData: true) { $0.start = .bootstrap }
+            _ = try await retired.node.waitUntilReady()
+            for member in members {
+                try await member.restart()
+                _ = try await member.node.waitUntilReady()
+                #expect(member.log.events.withLock { $0.contains { $0.message == "Rejected another node" } })
+            }
+            try await self.waitForVoters(members)
+            try await remove(members[0])
+            try await members[0].restart()
+            try await self.waitForVoters(members)
+            await members[1].stop()
+            try FileManager.default.removeItem(atPath: members[1].configuration.dataDirectory + "/log")
+            try await members[1].restart()
+            try await self.waitForVoters(members)
+            try await self.withClient(members) { client async throws in #expect(try await self.rows(client) == [7]) }
+            #expect(retired.node.status?.servers.count == 1)
+        }
+    }
+
     /// The recovered node forms a new cluster. To join it, the other nodes must start without their old data.
     @Test func recoveredNodeLeadsNewCluster() async throws {
         try await self.withMembers { members in

@@ -25,7 +25,7 @@ struct Forming: Sendable {
             }
             self.member.greeter.setList(checksum: founders.checksum)
             let start = ContinuousClock.now
-            let responses = await self.ask(founders)
+            let responses = self.withoutForeignNodes(await self.ask(founders))
             // Read this node's own state last, because another node may create the cluster while this node waits for
             // responses.
             var own = PeerHello()
@@ -71,6 +71,24 @@ struct Forming: Sendable {
                 self.member.logger.notice("Waiting for the other members", metadata: ["reason": "\(reason)"])
             }
             lastReason = reason
+            return false
+        }
+    }
+
+    /// Logs and omits the nodes of other clusters, if this node has shared its own cluster with another node (rule 39).
+    private func withoutForeignNodes(_ responses: [String: PeerHello]) -> [String: PeerHello] {
+        let greeter: Greeter = self.member.greeter
+        let own: ClusterID?
+        if self.member.driver.view.configuration.servers.contains(where: { $0.id != self.member.id }) {
+            own = greeter.configuredCluster
+        } else {
+            // A node in repair has no configuration, but its old files name its cluster.
+            own = responses.values.compactMap(\.cluster).first { $0 == greeter.node.formerCluster }
+        }
+        guard let own else { return responses }
+        return responses.filter { address, node in
+            guard let cluster = node.cluster, cluster != own else { return true }
+            greeter.log(PeerError.otherCluster(cluster, own: own), about: address)
             return false
         }
     }

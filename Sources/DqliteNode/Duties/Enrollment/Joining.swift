@@ -59,13 +59,20 @@ struct Joining: Sendable {
 
     /// Returns whether this node is a member, or `nil` if no leader of its cluster responds.
     private func isListed(_ addresses: [String]) async -> Bool? {
-        guard let (members, leader) = try? await self.peers.askLeader(knownTo: addresses, ClusterRequest.members)
-        else { return nil }
-        // A node with data of an earlier cluster must not join the recovered one.
-        if let own = self.member.greeter.configuredCluster {
-            guard let other = try? await self.member.introduce(to: leader), other.cluster == own else { return nil }
+        try? await self.members(knownTo: addresses).response.servers.contains { $0.serverID == self.id }
+    }
+
+    /// Asks the leader for the members. Skips the addresses whose cluster this node cannot join with its files.
+    private func members(knownTo addresses: [String]) async throws -> (response: ServersResponse, leader: String) {
+        let greeter: Greeter = self.member.greeter
+        return try await self.peers.askLeader(knownTo: addresses, ClusterRequest.members) { leader in
+            let own: ClusterID? = greeter.configuredCluster
+            guard leader != self.member.address, own != nil || greeter.node.formerCluster != nil,
+                let cluster = try await self.member.introduce(to: leader).cluster
+            else { return }
+            if let own, cluster != own { throw PeerError.otherCluster(cluster, own: own) }
+            if !greeter.node.mayJoin(cluster) { throw PeerError.notFormerCluster(cluster) }
         }
-        return members.servers.contains { $0.serverID == self.id }
     }
 
     /// Makes this node a member with the given role. Retries until it succeeds or the task is canceled.
@@ -74,13 +81,7 @@ struct Joining: Sendable {
         try await self.untilDone("Cannot join the cluster; retrying") {
             // The seeds may have failed after this node became a member. It then knows the next leader itself.
             let first = self.member.driver.view.leader == nil ? [] : [self.member.address]
-            let (members, leader) = try await self.peers.askLeader(knownTo: first + seeds(), ClusterRequest.members)
-            if self.member.greeter.cluster == nil, self.member.greeter.node.formerCluster != nil,
-                let cluster = try await self.member.introduce(to: leader).cluster,
-                !self.member.greeter.node.mayJoin(cluster)
-            {
-                throw PeerError.notFormerCluster(cluster)
-            }
+            let (members, leader) = try await self.members(knownTo: first + seeds())
             let own = members.servers.first { $0.serverID == self.id }
             if let own, own.address != self.member.address {
                 // Tell the leader the address of this node. If the member has lost its data and no node responds at
@@ -109,7 +110,7 @@ struct Joining: Sendable {
     /// Removes this node from the cluster. Retries until it succeeds or the task is canceled.
     func leave(_ addresses: [String]) async throws {
         try await self.untilDone("Cannot leave the cluster; retrying") {
-            let (members, leader) = try await self.peers.askLeader(knownTo: addresses, ClusterRequest.members)
+            let (members, leader) = try await self.members(knownTo: addresses)
             guard members.servers.contains(where: { $0.serverID == self.id }) else { return }
             try await self.peers.ask(leader, RemoveRequest(serverID: self.id), timeout: .seconds(10))
         }

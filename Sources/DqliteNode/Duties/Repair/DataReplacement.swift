@@ -108,10 +108,13 @@ final class DataReplacement: Sendable {
                     self.logger.log(Damage(problem: problem))
                     reminder = .now + .seconds(60)
                 }
-                let addresses = self.otherAddresses(await founders?.refreshed())
-                let members = try? await self.peers.askLeader(knownTo: addresses, ClusterRequest.members)
-                // Another cluster may be running at these addresses.
-                return members?.response.servers.contains { $0.serverID == id || $0.address == self.address } ?? false
+                // Another cluster may be running at some of these addresses, even with a single node of this ID.
+                for address in self.otherAddresses(await founders?.refreshed()) {
+                    let members = try? await self.peers.askLeader(knownTo: [address], ClusterRequest.members)
+                    guard let servers = members?.response.servers, servers.count > 1 else { continue }
+                    if servers.contains(where: { $0.serverID == id || $0.address == self.address }) { return true }
+                }
+                return false
             }
         }
         return hasLeader != nil

@@ -76,15 +76,19 @@ struct PeerClient: Sendable {
     }
 
     /// Asks the nodes at these addresses for the leader, one after the other, and returns the leader's response.
+    ///
+    /// - Parameter check: Throws an error to skip the leader at an address.
     func askLeader<Message: AnyRequestWithResponse>(
-        knownTo addresses: [String], _ request: Message
+        knownTo addresses: [String], _ request: Message, check: (String) async throws -> Void = { _ in }
     ) async throws -> (response: Message.Response, leader: String) {
         var failure = PeerClientError.noLeader
         for address in addresses {
             try Task.checkCancellation()
             do {
                 let leader = try await self.ask(address, LeaderRequest(), timeout: .seconds(1)).address
-                if !leader.isEmpty { return (try await self.ask(leader, request), leader) }
+                if leader.isEmpty { continue }
+                try await check(leader)
+                return (try await self.ask(leader, request), leader)
             } catch PeerClientError.closed where !self.usesTLS {
                 let hint = "if the cluster requires TLS, give this node certificates (--tls-certificate)"
                 failure = .unreachable(address, reason: "\(PeerClientError.closed); \(hint)")
