@@ -6,11 +6,21 @@ import Logging
 
 /// Prepares a directory for a member. The methods block on disk I/O.
 extension DataDirectory {
-    /// Throws an error if a new node would start empty beside data that its operator expects it to serve (rule 77).
-    static func checkIsForNode(_ path: String, logger: Logger) throws(DqliteNodeError) {
+    /// Throws an error if a new node would start empty beside data that its operator expects it to serve (rule 77),
+    /// or would run alone because of a misspelled variable.
+    static func checkIsForNode(_ configuration: DqliteNodeConfiguration, logger: Logger) throws(DqliteNodeError) {
+        let path: String = configuration.dataDirectory
         let names: [String] = ((try? Files.names(in: path)) ?? []).sorted()
         guard !names.contains(where: ["identity", "log", "importing", "damaged", "damaged-moving"].contains) else {
             return
+        }
+        if let (found, meant) = configuration.misspelling,
+            configuration.bootstraps(as: configuration.id ?? configuration.defaultID)
+        {
+            throw DqliteNodeError(
+                .invalidConfiguration,
+                "\(found.debugDescription) is not a known variable, so this new node would create a cluster of its "
+                    + "own; rename it to \(meant), or remove it")
         }
         for name in names {
             let content: String

@@ -123,7 +123,7 @@ public final class DqliteNode: Service {
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
         var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        try await blocking { try DataDirectory.checkIsForNode(self.configuration.dataDirectory, logger: self.logger) }
+        try await blocking { try DataDirectory.checkIsForNode(self.configuration, logger: self.logger) }
         // After damage, the node starts again with an empty directory, and after a lack of space with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }

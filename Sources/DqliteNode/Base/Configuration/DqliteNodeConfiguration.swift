@@ -126,6 +126,8 @@ public struct DqliteNodeConfiguration: Sendable {
     var previousClusterSecret: ClusterSecret?
     /// The flags and variables from which this configuration was read, by the name of their setting.
     var spellings: [String: Spelling] = [:]
+    /// An unknown variable that resembles a missing one with which the node would find its cluster.
+    var misspelling: (found: String, meant: String)?
 
     /// The name under which a setting was read, and the value that it then had.
     struct Spelling: Sendable {

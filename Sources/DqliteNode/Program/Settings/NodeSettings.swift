@@ -67,6 +67,7 @@ package struct NodeSettings: Sendable {
         if let value = values[Setting.backupRetention.name], value.text.hasSuffix("M") {
             settings.warn("The unit M means minutes; write days, such as 30d", ["dqlite.setting": "\(value.name)"])
         }
+        settings.node.misspelling = Self.misspelling(in: variables, besides: values)
         try settings.setStart(values)
         try settings.setTLS(values)
         if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {
@@ -174,6 +175,21 @@ package struct NodeSettings: Sendable {
     }
 
     // MARK: The start
+
+    /// Finds a variable that differs in its case, and in up to two added or missing letters, from an unused setting.
+    private static func misspelling(in variables: [String: String], besides values: [String: SettingValue])
+        -> (found: String, meant: String)?
+    {
+        for setting in [Setting.members, .join, .settingsFile] where values[setting.name] == nil {
+            let meant: String = setting.variable
+            let similar: [String: String] = variables.filter { name, value in
+                name != meant && !value.isEmpty && abs(name.count - meant.count) <= 2
+                    && name.uppercased().difference(from: meant).count <= 2
+            }
+            if let found = similar.keys.min() { return (found, meant) }
+        }
+        return nil
+    }
 
     private mutating func setStart(_ values: [String: SettingValue]) throws {
         let node = self.node
