@@ -116,6 +116,17 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         self.leader != nil && self.members.allSatisfy { !$0.hasSeat || $0.health == .healthy }
     }
 
+    /// Whether the cluster is not healthy, or the status has any warning, such as a backup that fails or is behind.
+    public var needsAttention: Bool {
+        if !self.isHealthy || !self.removedNodes.isEmpty { return true }
+        if let backup = self.continuousBackup, backup.isBehind || backup.error != nil { return true }
+        return self.members.contains { member in
+            let problems: [String?] = [member.problem, member.backupError, member.securityWarning]
+            let warnings: [String] = member.warnings + member.definitionWarnings + problems.compactMap(\.self)
+            return !warnings.isEmpty || member.tlsMode ?? "require" != "require"
+        }
+    }
+
     /// The number of further voters that may fail without stopping the cluster.
     public var tolerableFailures: Int {
         let voters = self.members.filter { $0.role == .voter }

@@ -18,13 +18,16 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(help: "Show the status every second, until you press Ctrl-C.")
     var watch = false
 
+    @Flag(help: "Also fail after any warning, for example about a backup, a certificate, or a standby.")
+    var strict: Bool = false
+
     func run() async throws {
         guard self.watch else {
             do {
                 let (status, text) = try await self.report(on: self.cluster)
                 // The exit status must not depend on whether the reader stops early.
                 do { try show(text) } catch is ExitCode {}
-                if status.isHealthy { return }
+                if self.strict ? !status.needsAttention : status.isHealthy { return }
             } catch let refusal as Refusal where self.format == .json {
                 try show(jsonLine(StatusJSON(failure: refusal.description)))
             }

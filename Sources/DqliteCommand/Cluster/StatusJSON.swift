@@ -56,6 +56,7 @@ struct StatusJSON: Encodable {
     }
 
     var healthy = false
+    var needsAttention: Bool = true
     var summary: String
     var cluster: String?
     var leader: String?
@@ -85,6 +86,7 @@ struct StatusJSON: Encodable {
                 failureDomain: member.failureDomain, weight: member.weight, sqliteVersion: member.sqliteVersion,
                 warnings: member.warnings.isEmpty ? nil : member.warnings)
         }
+        self.needsAttention = status.needsAttention
         self.cluster = status.clusterID
         self.databases = status.databases.map(Database.init)
         self.continuousBackup = status.continuousBackup.map { backup in

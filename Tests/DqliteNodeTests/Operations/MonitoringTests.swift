@@ -118,6 +118,23 @@ struct MonitoringTests {
         }
     }
 
+    @Test func strictStatusFailsUntilTheBackupWorks() async throws {
+        try await PrintedCluster.with { cluster in
+            try cluster.startMembers([1], "10.0.0.1:9001", options: "--backup-to \(cluster.path)/mount/backup")
+            try await cluster.waitUntilHealthy(voters: [1])
+            try await cluster.sql("CREATE TABLE t (x)")
+            let command: String = "dqlite status --members 10.0.0.1:9001 --format json"
+            try await cluster.wait { try await cluster.run(command).contains(#""error":"#) }
+            let strict = try await cluster.attempt(command + " --strict")
+            try #require(strict.status == 1, "\(strict)")
+            #expect(strict.output.contains(#""healthy":true"#) && strict.output.contains(#""needs_attention":true"#))
+            try await cluster.run("mkdir mount")
+            try await cluster.wait {
+                try await cluster.attempt("dqlite status --strict --members 10.0.0.1:9001").status == 0
+            }
+        }
+    }
+
     @Test func standbyNoticesThatItHasNoLeader() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, members: "10.0.0.1:9001")
