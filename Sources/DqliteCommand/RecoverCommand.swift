@@ -12,7 +12,8 @@ struct RecoverCommand: AsyncParsableCommand {
             After such a loss, stop all remaining nodes, and run this command \
             on the data directory of the node with the newest last entry, which "dqlite inspect" shows. That node \
             becomes the only member of a new cluster. Move the data directories of all other nodes away, and let them \
-            join it. Transactions that only the lost nodes had are lost.
+            join it. Transactions that only the lost nodes had are lost. The command first checks all files, and \
+            changes nothing if one is damaged.
 
             With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \
             an empty data directory.
@@ -27,6 +28,9 @@ struct RecoverCommand: AsyncParsableCommand {
     @Option(help: "The members of the new cluster, as ID@HOST:PORT[,ID@HOST:PORT…]. All of them are voters.")
     var cluster: Servers?
 
+    @Flag(help: "Continue even if files are damaged. A damaged database stays unusable.")
+    var acceptDamage: Bool = false
+
     func run() async throws {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }
         logger.logLevel = .notice
@@ -34,16 +38,21 @@ struct RecoverCommand: AsyncParsableCommand {
             address: .hostname("127.0.0.1", port: 0), dataDirectory: self.dataDir)
         configuration.id = self.id ?? self.cluster?.list.first?.id
         let node = DqliteNode(configuration: configuration, logger: logger)
+        func recover() async throws -> DqliteServer {
+            let line = ProgressLine("Reading the log")
+            defer { line.end() }
+            return try await node.recover(as: self.cluster?.list, acceptsDamage: self.acceptDamage, work: line.work)
+        }
         if let servers = self.cluster?.list, let id = configuration.id {
             do {
-                try await node.recover(servers: servers)
+                _ = try await recover()
             } catch {
                 throw ValidationError("\(error)")
             }
             let members = servers.map { "\($0.id)@\($0.address)" }.joined(separator: ", ")
             return print("Node \(id) in \(self.dataDir) is now a member of the cluster \(members).")
         }
-        let server = try await node.recover()
+        let server = try await recover()
         print("Node \(server.id) in \(self.dataDir) is now the only member of a new cluster.")
         print("Unless this is a clone, move the other nodes' data directories aside until you have checked the data.")
         // The recorded address may be that of the original, whose cluster the other nodes must not join.

@@ -30,11 +30,12 @@ import Testing
         try log.bootstrap(Configuration(cluster: Self.cluster, servers: servers))
     }
 
-    private func recover(_ path: String) async throws {
+    private func recover(_ path: String, acceptsDamage: Bool = false) async throws {
         var configuration = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: path)
         configuration.storage.logSegmentSize = 1 << 20
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        _ = try await DqliteNode(configuration: configuration, logger: logger).recover()
+        _ = try await DqliteNode(configuration: configuration, logger: logger).recover(
+            as: nil, acceptsDamage: acceptsDamage)
     }
 
     @Test func recoveryDoesNotCreateMissingDirectory() async throws {
@@ -87,7 +88,8 @@ import Testing
         try await withTemporaryDirectoryAsync { path in
             let path = path + "/node"
             try self.makeSnapshot(path, intent: LogIndex(50))
-            try await self.recover(path)
+            // The file of this snapshot is no database.
+            try await self.recover(path, acceptsDamage: true)
             let report = try DirectoryReport(dataDirectory: path)
             #expect(report.lastIndex == LogIndex(51) && report.lastTerm > Term(3))
             #expect(report.configuration?.servers.map(\.id) == [NodeID(7)])

@@ -32,6 +32,17 @@ package struct DirectoryVerification: Sendable {
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
         self.checkIdentity(of: directory)
+        try self.checkData(in: directory, work: work)
+    }
+
+    /// Checks the log and the databases of a directory that the caller has locked.
+    init(dataIn directory: DataDirectory, definitions: LoadedDefinitions, work: WorkProgress) throws {
+        self.definitions = try definitions.get()
+        try self.checkData(in: directory, work: work)
+    }
+
+    private mutating func checkData(in directory: DataDirectory, work: WorkProgress) throws {
+        let path: String = directory.path
         let data = try StoredData(path: { path + "/" + $0 }, directory: directory, work: work)
         // If the node was killed during its first start, it may have no log yet.
         if try Files.exists(directory.log) || !data.files.isEmpty {

@@ -14,7 +14,7 @@ extension DqliteNode {
     ///
     /// - Returns: This node, as a member of the new cluster.
     /// - Throws: ``DqliteNodeError`` if the data directory is in use or does not belong to a cluster, or if the node
-    ///   was still receiving its data.
+    ///   was still receiving its data or has damaged files.
     @discardableResult public func recover() async throws -> DqliteServer { try await self.recover(as: nil) }
 
     /// Creates a new cluster of the given servers, which include this node, from the data of this node. Use this only
@@ -25,14 +25,23 @@ extension DqliteNode {
     /// recovered one without the file `identity`. The cluster has a leader once a majority of its voters is running.
     ///
     /// - Throws: ``DqliteNodeError`` if the servers are invalid, if the data directory is in use or does not belong to
-    ///   a cluster, or if the node was still receiving its data.
-    public func recover(servers: [DqliteServer]) async throws {
-        try Self.check(servers)
-        _ = try await self.recover(as: servers)
+    ///   a cluster, or if the node was still receiving its data or has damaged files.
+    public func recover(servers: [DqliteServer]) async throws { try await self.recover(as: servers) }
+
+    /// Creates a new cluster like ``recover()`` or ``recover(servers:)``, but only logs damaged files. A damaged
+    /// database stays unusable.
+    ///
+    /// - Parameter servers: The members of the new cluster, or `nil` for this node alone.
+    /// - Returns: This node, as a member of the new cluster.
+    @discardableResult public func recoverAcceptingDamage(servers: [DqliteServer]? = nil) async throws -> DqliteServer {
+        try await self.recover(as: servers, acceptsDamage: true)
     }
 
     /// - Parameter servers: The members of the new cluster, or `nil` for this node alone.
-    private func recover(as servers: [DqliteServer]?) async throws -> DqliteServer {
+    @discardableResult package func recover(
+        as servers: [DqliteServer]?, acceptsDamage: Bool = false, work: WorkProgress = WorkProgress()
+    ) async throws -> DqliteServer {
+        if let servers { try Self.check(servers) }
         try self.checkNotRun()
         return try await blocking { [configuration = self.configuration, logger = self.logger] in
             let path = configuration.dataDirectory
@@ -50,7 +59,11 @@ extension DqliteNode {
             guard let own = members.first(where: { $0.id == id }) else {
                 throw DqliteNodeError(.invalidConfiguration, "the servers do not include this node, \(id)")
             }
-            try Format1Conversion(directory: directory).run(configuration.log, logger: logger)
+            let conversion = Format1Conversion(directory: directory)
+            // The check cannot read a directory that is half converted.
+            if try conversion.isInterrupted { try conversion.run(configuration.log, logger: logger) }
+            try self.checkForDamage(in: directory, isAccepted: acceptsDamage, work: work)
+            try conversion.run(configuration.log, logger: logger)
             let identity = try directory.setIdentity(
                 nodeID: id, address: own.address.description, promise: .microseconds(old?.promise ?? 0))
             do {
@@ -69,6 +82,19 @@ extension DqliteNode {
             }
             return own
         }
+    }
+
+    /// Names damaged files, because the other nodes give up their replicas after a recovery. Blocks on disk I/O.
+    private func checkForDamage(in directory: DataDirectory, isAccepted: Bool, work: WorkProgress) throws {
+        let check = try DirectoryVerification(dataIn: directory, definitions: self.loadedDefinitions, work: work)
+        guard !check.problems.isEmpty else { return }
+        let rest: [String] = check.problems.count > 10 ? [#""dqlite verify" lists more"#] : []
+        let list: String = (Array(check.problems.prefix(10)) + rest).joined(separator: "; ")
+        if isAccepted { return self.logger.warning("Recovering damaged data", metadata: ["error": "\(list)"]) }
+        throw DqliteNodeError(
+            .dataDirectory,
+            "the node was not recovered, because its data is damaged: \(list); use another node or a backup, save the "
+                + #"intact rows with "dqlite salvage", or serve only the intact databases with --accept-damage"#)
     }
 }
 
