@@ -25,8 +25,9 @@ struct ImportCommand: AsyncParsableCommand {
             the node, or a service that contains it. Nodes that join it receive the data. To import several databases, \
             run this command for each of them before you start the node.
 
-            With --all, imports the databases of a scheduled backup or of "dqlite restore --all". A data directory \
-            gets all of them or none. A running cluster imports them one at a time, and the command prints each name.
+            With --all, imports the databases of a scheduled backup, "dqlite restore --all", or "dqlite salvage". A \
+            data directory gets all of them or none. A running cluster imports them one at a time, and the command \
+            prints each name.
 
             The database is checked first, and no file is created next to it. If its import fails, nothing changes.
             """)

@@ -101,7 +101,12 @@ struct RestoreCommand: AsyncParsableCommand {
         let line = ProgressLine("Listing the backup")
         defer { line.end() }
         try await cancelingOnSignals { [self] in
-            let text = try await self.list ? self.listing(settings) : self.run(on: self.reader(settings, line))
+            let text: String
+            if self.check {
+                text = try await self.checkEachCluster(settings, line)
+            } else {
+                text = try await self.list ? self.listing(settings) : self.run(on: self.reader(settings, line))
+            }
             line.end()
             try show(text)
         }
@@ -132,11 +137,24 @@ struct RestoreCommand: AsyncParsableCommand {
             }
             return Terminal.table(["MOMENT", "TIME", ""], rows)
         }
-        guard self.check else { return try await self.restore(from: backup) }
-        let problems = try await backup.check()
-        guard !problems.isEmpty else {
-            return "The backup is intact, up to \(backup.moments.last?.description ?? "").\n"
+        return try await self.restore(from: backup)
+    }
+
+    /// A restored or recovered cluster shares its location with its predecessor.
+    private func checkEachCluster(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine)
+        async throws -> String
+    {
+        var all: [DqliteBackupReader] = try await DqliteBackupReader.all(in: settings, named: self.cluster)
+        // Two histories of one cluster are a mistake, which the reader reports.
+        if Set(all.map(\.cluster)).count < all.count { all = [try await self.reader(settings)] }
+        var (text, problems): (String, [String]) = ("", [])
+        for var backup in all {
+            backup.work = line.work
+            let prefix: String = all.count > 1 ? "Cluster \(Terminal.safe(backup.cluster)): " : ""
+            problems += try await backup.check().map { prefix + $0 }
+            text += prefix + "The backup is intact, up to \(backup.moments.last?.description ?? "").\n"
         }
+        guard !problems.isEmpty else { return text }
         let shown = problems.prefix(20) + (problems.count > 20 ? ["and \(problems.count - 20) more"] : [])
         throw Refusal(
             "the backup is not intact: " + shown.joined(separator: "; ")

@@ -9,7 +9,7 @@ struct SalvageCommand: ParsableCommand {
         discussion: """
             Use this if no healthy replica or backup exists. It combines the database files with the log, leaves out \
             rows on damaged pages, and reports what is missing or could not be verified. It does not change the data \
-            directory. Check the files, and then pass them to "dqlite import".
+            directory. Check the files, and then pass their folder to "dqlite import --all".
 
             The exit status is 0 if nothing is known to be lost, 2 if something is, and 1 after an error.
             """)

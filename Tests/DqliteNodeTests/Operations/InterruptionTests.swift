@@ -165,7 +165,8 @@ struct InterruptionTests {
             try await self.interrupt(["salvage", "--data-dir", path + "/node", out], in: path) { _, hasSucceeded in
                 let files = try self.files(in: out)
                 #expect(
-                    files == all || !hasSucceeded && (files.isEmpty || files.contains { $0.hasPrefix("unfinished") }))
+                    Set(files) == Set(all).union(["databases.txt"])
+                        || !hasSucceeded && (files.isEmpty || files.contains { $0.hasPrefix("unfinished") }))
             }
         }
     }

@@ -16,6 +16,38 @@ import Testing
         return result.output
     }
 
+    @Test func importAcceptsTheFolderOfASalvage() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try await Tool.withNode(in: path) { _ = try await self.sql(Self.table, in: "My Shop", on: $0) }
+            try #require(try await Tool.run(["salvage", "--data-dir", path + "/node", path + "/out"]).status == 0)
+            try FileManager.default.removeItem(atPath: path + "/node")
+            let result = try await Tool.run(["import", "--data-dir", path + "/node", "--all", path + "/out"])
+            try #require(result.status == 0, "\(result)")
+            try await Tool.withNode(in: path) { node async throws in
+                #expect(try await self.sql("SELECT n FROM t", in: "My Shop", on: node).contains("4711"))
+            }
+        }
+    }
+
+    @Test func checkCoversTheBackupsOfAllClusters() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            for _ in 0..<2 {
+                try await Tool.withNode(in: path, ["--backup-to", path + "/backup"]) {
+                    _ = try await self.sql(Self.table, in: "shop", on: $0)
+                }
+                try FileManager.default.removeItem(atPath: path + "/node")
+            }
+            let command: [String] = ["restore", "--from", path + "/backup", "--check"]
+            let intact = try await Tool.run(command)
+            #expect(intact.status == 0 && intact.output.ranges(of: "is intact").count == 2, "\(intact)")
+            let names: [String] = try FileManager.default.subpathsOfDirectory(atPath: path)
+            let newest: String = try #require(names.filter { $0.contains("/rounds/") }.max())
+            try Data("damage".utf8).write(to: URL(filePath: path + "/" + newest))
+            let damaged = try await Tool.run(command)
+            #expect(damaged.status == 1 && damaged.errors.contains("not intact"), "\(damaged)")
+        }
+    }
+
     @Test func recoveryNamesDamageBeforeItChangesAnything() async throws {
         try await StoppedNode.with(imported: Self.table, logged: []) { node in
             try await Tool.withNode(in: node.path) { _ = try await self.sql(Self.table, in: "other", on: $0) }

@@ -82,8 +82,11 @@ package struct BackupFolder: Sendable {
     }
 
     /// Adds the list of the databases to the folder with their files.
-    static func writeList(of databases: [String], in folder: String, as name: String = Self.list) throws {
-        let lines = databases.map { "\(Self.fileName(of: $0))\t\(Self.escaped($0))\n" }
+    static func writeList(
+        of databases: [String], in folder: String, as name: String = Self.list,
+        file: (String) -> String = Self.fileName
+    ) throws {
+        let lines = databases.map { "\(file($0))\t\(Self.escaped($0))\n" }
         try Files.replace(folder + "/" + name, with: Array(lines.joined().utf8))
     }
 

@@ -25,6 +25,8 @@ package struct DirectorySalvage {
     package private(set) var hasLoss = false
     private let report: (String) -> Void
     private let definitions: Definitions
+    /// The names of the saved databases in each folder.
+    private var saved: [String: [String]] = [:]
 
     /// Saves the databases. Blocks on disk I/O, and does not change the data directory.
     ///
@@ -56,6 +58,7 @@ package struct DirectorySalvage {
                 try self.save(StoredDatabase(key, in: data), in: position == 0 ? output : output + "/damaged")
             }
         }
+        for (folder, names) in self.saved { try BackupFolder.writeList(of: names, in: folder) { $0 + ".db" } }
         try Files.remove(mark)
     }
 
@@ -193,6 +196,7 @@ package struct DirectorySalvage {
         try PageFile(reading: isExact ? copy : rebuilt).sync()
         try Files.rename(isExact ? copy : rebuilt, to: path)
         try Files.syncDirectory(folder)
+        self.saved[folder, default: []].append(name)
 
         self.report("\(name): saved as \(path)" + (plan.index.map { ", at log index \($0)" } ?? ""))
         if let problem = database.fileProblem { self.report("  \(problem)") }
