@@ -149,6 +149,33 @@ struct BadDayBackupTests {
         }
     }
 
+    @Test(arguments: [false, true]) func newLeaderStoresItsFirstRoundWithoutAQuorum(listsLate: Bool) async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster {
+                $0.continuousBackup.interval = .seconds(3600)
+            } _: { cluster, client in
+                try await client.write(1...1)
+                let first: UInt64 = try await cluster.leader()
+                let member = try #require(cluster.node(first)?.member.withLock { $0 })
+                await member.backup.status.storeChanges(within: .seconds(60))
+                site.state.withLock { $0.hangs = listsLate }
+                try await cluster.node(first)?.transferLeadership(to: nil)
+                let leader: UInt64 = try await cluster.leader(except: first)
+                if !listsLate { try await cluster.waitForBackup() }
+                try await client.write(2...2)
+                for id in cluster.ids where id != leader { cluster.kill(id) }
+                let driver = try #require(cluster.node(leader)?.member.withLock { $0 }).driver
+                // The lease ends before the leadership.
+                try await BackupSite.wait {
+                    (try? await driver.waitUntilCurrent(atMost: .milliseconds(10), retries: false)) == nil
+                }
+                site.state.withLock { $0.hangs = false }
+                await cluster.stop(leader)
+                #expect(try await site.checkAllMoments().last == 2)
+            }
+        }
+    }
+
     @Test func followerSaysWhatItsFailedLeaderHasLeftOut() async throws {
         let log = RecordedLog()
         try await BackupSite.with { site in

@@ -54,6 +54,7 @@ extension BackupWriter {
                     (lastDeletion, pause) = (.now, cycle)
                     continue
                 }
+                try await self.confirmTerm()
                 activity = .deletion
                 let sweeps = isStuck && .now >= nextSweep
                 let isDone = try await self.deleteOldObjects(

@@ -8,15 +8,19 @@ import Synchronization
 
 /// Chooses the history in which the writer stores its rounds, and checks that a restore would find them (rule 76).
 extension BackupWriter {
-    /// Lists the folders and the histories of this cluster. No later leader has begun before the list was complete.
+    /// Lists the folders and the histories of this cluster. None of their rounds is from a successor of this leader.
+    ///
+    /// Only a round of a later term needs a quorum for that, so a leader without one can still store its last changes.
     private func list() async throws -> (folders: [History], histories: [History]) {
         let folders: [History] = try await self.storage.folders(of: self.cluster.description)
         let histories: [History] = try await self.storage.histories(in: folders)
-        try await self.confirmTerm()
+        let hasLaterTerm: Bool = folders.contains { $0.objects.rounds.contains { $0.1.term > self.term.rawValue } }
+        if hasLaterTerm { try await self.confirmTerm() }
         return (folders, histories.filter { !$0.isSuperseded })
     }
 
-    private func confirmTerm() async throws {
+    /// Throws an error unless a quorum confirms that no later leader has begun.
+    func confirmTerm() async throws {
         try await self.member.driver.catchUp()
         // A follower can be current too, but it has learned the new term by then.
         guard self.member.driver.view.term == self.term else { throw CancellationError() }
@@ -27,6 +31,7 @@ extension BackupWriter {
     /// A first round can arrive after the next leader has listed the location. In another folder, it would look like
     /// the backup of a clone.
     private func claimFolder(among folders: [History]) async throws {
+        try await self.confirmTerm()
         let claimed: History? = folders.filter { !$0.claims.isEmpty }.max { $0.claims.max()! < $1.claims.max()! }
         let names = History(label: (claimed ?? self.names).label)
         try await self.storage.put(names.name(ofClaim: self.term.rawValue), bytes: [])
