@@ -114,6 +114,11 @@ struct ClusterSurvey: Sendable {
         if best.continuousBackup != nil, report.continuousBackup == nil {
             warnings.append("it would store no continuous backup as the leader; give all nodes the same --backup-to")
         }
+        for own in report.leaderSettings {
+            guard let other = best.leaderSettings.first(where: { $0.name == own.name }), other != own else { continue }
+            warnings.append(
+                "it has --\(own.name) \(own.text), but \(best.address) has \(other.text); give all nodes the same")
+        }
         return warnings
     }
 
@@ -128,6 +133,7 @@ struct ClusterSurvey: Sendable {
         }
         (backup.lag, backup.isBehind) = (.milliseconds(report.lagMilliseconds), report.behind)
         if report.storedMilliseconds > 0 { backup.storedMilliseconds = report.storedMilliseconds }
+        if report.oldestMilliseconds > 0 { backup.oldestMilliseconds = report.oldestMilliseconds }
         // Without a stored moment, the leader counts only from its election.
         if report.storedMilliseconds == 0, report.behind { backup.lag = nil }
         if !report.error.isEmpty { backup.error = report.error }

@@ -84,6 +84,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var location: String
         /// The newest stored moment, in milliseconds since 1970, or `nil` if none is known.
         public var storedMilliseconds: UInt64?
+        /// The oldest restore point, in milliseconds since 1970, or `nil` if none is known.
+        public var oldestMilliseconds: UInt64?
         /// The age of the oldest change that the storage lacks. It is zero if it has all, and `nil` if this is unknown.
         public var lag: Duration?
         /// Whether the lag is much higher than usual.

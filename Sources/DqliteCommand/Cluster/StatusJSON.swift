@@ -50,6 +50,7 @@ struct StatusJSON: Encodable {
     struct ContinuousBackup: Encodable {
         let location: String
         let storedMilliseconds: UInt64?
+        let oldestMilliseconds: UInt64?
         let lagSeconds: Double?
         let behind: Bool
         let error: String?
@@ -92,6 +93,7 @@ struct StatusJSON: Encodable {
         self.continuousBackup = status.continuousBackup.map { backup in
             ContinuousBackup(
                 location: backup.location, storedMilliseconds: backup.storedMilliseconds,
+                oldestMilliseconds: backup.oldestMilliseconds,
                 lagSeconds: backup.lag.map { $0 / .seconds(1) }, behind: backup.isBehind, error: backup.error)
         }
         if !status.removedNodes.isEmpty { self.removedNodes = status.removedNodes }

@@ -85,16 +85,21 @@ extension DqliteClusterStatus {
         guard let backup = self.continuousBackup else { return [] }
         var state = "Continuous backup: \(backup.location)"
         if let stored = backup.storedMilliseconds {
-            state +=
-                ", stored up to " + Date(timeIntervalSince1970: Double(min(stored / 1000, 1 << 37))).ISO8601Format()
+            state += ", stored up to " + Self.time(stored)
         } else if backup.lag != nil || backup.isBehind {
             state += ", no stored moment is known"
         }
         if let lag = backup.lag.map(Self.length) ?? (backup.isBehind ? "unknown" : nil) { state += ", lag \(lag)" }
+        var lines: [String] = [state]
+        if let oldest = backup.oldestMilliseconds { lines.append("Oldest restore point: " + Self.time(oldest)) }
         if let error = backup.error {
-            return [state, "The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
+            return lines + ["The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
         }
-        return backup.isBehind ? [state, "The continuous backup is behind."] : [state]
+        return backup.isBehind ? lines + ["The continuous backup is behind."] : lines
+    }
+
+    private static func time(_ milliseconds: UInt64) -> String {
+        Date(timeIntervalSince1970: Double(min(milliseconds / 1000, 1 << 37))).ISO8601Format()
     }
 
     func role(of member: Member) -> String { member.id == self.leader ? "leader" : member.role.rawValue }

@@ -111,7 +111,8 @@ final class Member: Sendable {
         self.repairer = Repairer(self.transfers, tasks: self.tasks, maximumLogSize: configuration.log.maximumLogSize)
         self.reporter = Reporter(
             member: member, data: data, backup: self.backup, schedule: surroundings.schedule,
-            definitions: surroundings.definitions, security: surroundings.security)
+            definitions: surroundings.definitions, security: surroundings.security,
+            leaderSettings: configuration.leaderSettings)
     }
 
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.

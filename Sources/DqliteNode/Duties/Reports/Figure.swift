@@ -67,6 +67,9 @@ struct Figure: Sendable {
             "1 if the leader cannot store changes in the continuous backup, or cannot delete old ones",
             value: { $0.continuousBackup.map { $0.error.isEmpty ? 0 : 1 } }),
         Figure(
+            label: "dqlite_node_settings_checksum", "A checksum of the settings that should be equal on all members",
+            value: Self.settingsChecksum),
+        Figure(
             label: "dqlite_node_certificate_expiry_timestamp_seconds",
             "When the node's certificate or its authority expires, in seconds since 1970", value: Self.expiry),
         Figure(
@@ -83,6 +86,12 @@ struct Figure: Sendable {
             label: "dqlite_member_lag_entries", "The number of committed entries that a member lacks",
             member: { Double($0.lag) }),
     ]
+
+    private static func settingsChecksum(_ report: NodeReport) -> Double? {
+        guard !report.leaderSettings.isEmpty else { return nil }
+        let text: String = report.leaderSettings.map { "\($0.name)=\($0.text)\n" }.joined()
+        return Double(SHA256.hash(Array(text.utf8)).prefix(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) })
+    }
 
     private static func expiry(_ report: NodeReport) -> Double? {
         report.certificateExpiry == 0 ? nil : Double(report.certificateExpiry)

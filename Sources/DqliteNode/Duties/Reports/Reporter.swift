@@ -13,6 +13,7 @@ struct Reporter: Sendable {
     let schedule: BackupSchedule
     let definitions: LoadedDefinitions
     let security: NodeSecurity?
+    let leaderSettings: [LeaderSetting]
 
     /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
     func report(countsFreePages: Bool) async throws -> NodeReport {
@@ -29,6 +30,7 @@ struct Reporter: Sendable {
             }
             report.describeMachine(of: self.data.directory.path)
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
+            report.leaderSettings = self.leaderSettings
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
             report.backupError = self.schedule.lastError ?? ""

@@ -15,6 +15,7 @@ struct BackupKeeper: Sendable {
         let (settings, status) = (self.settings, self.status.current)
         guard settings.isEnabled else { return nil }
         var report = ContinuousBackupReport(location: settings.place)
+        report.retentionMilliseconds = settings.retention.wholeMilliseconds
         guard status.isLeading, let engine = self.data.engines.engine else { return report }
         if status.mayLackChanges(of: engine) {
             let lag = ContinuousClock.now - status.completeAt
@@ -23,6 +24,7 @@ struct BackupKeeper: Sendable {
             report.behind = lag > settings.tolerableLag || status.storedTime == nil && status.errors[.rounds] != nil
         }
         report.storedMilliseconds = UInt64(max(0, status.storedTime?.milliseconds ?? 0))
+        report.oldestMilliseconds = UInt64(max(0, status.oldestTime?.milliseconds ?? 0))
         report.error = status.errors.min { $0.key < $1.key }?.value ?? ""
         return report
     }

@@ -13,6 +13,8 @@ struct BackupStatus: Equatable, Sendable {
     /// The storage has all changes up to this index. `nil` if that is not known, or if a database lacks its base.
     var storedIndex: LogIndex?
     var storedTime: DqliteBackupTime?
+    /// The time of the oldest moment that has not expired.
+    var oldestTime: DqliteBackupTime?
     var errors: [Activity: String] = [:]
     /// Counts the requests for an early round, and those that are done.
     var requested = 0

@@ -1,6 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
 import Logging
+import NIOCore
 import Synchronization
 
 /// Deletes what neither a retained moment nor the newest restorable state of a database needs (rule 66).
@@ -11,7 +12,7 @@ extension BackupWriter {
     /// Reviews the storage also while the cluster is idle, because a volume can be mounted or emptied at any time.
     /// Deletes after new rounds, and while the storage accepts nothing, because it may be full.
     func reviewAndDeleteWhenDue() async throws {
-        let (interval, period) = (self.settings.interval, min(self.settings.retention / 4, .seconds(3600)))
+        let (interval, period) = (self.settings.interval, min(self.keeper.settings.retention / 4, .seconds(3600)))
         var seen: (round: History.Round?, since: ContinuousClock.Instant) = (nil, .now)
         var (lastDeletion, pause) = (ContinuousClock.now, Duration.zero)
         var (nextReview, nextSweep) = (ContinuousClock.now + interval * 6, ContinuousClock.now)
@@ -84,6 +85,10 @@ extension BackupWriter {
         // Later rounds may be missing from the list, but they descend from the newest one, and so from the first to
         // keep.
         guard history.round(numbered: newest.round.number) == newest.round else { return true }
+        guard !history.expiredMoments(upTo: newest.round, idle: idle, now: .now, self.keeper.settings).isEmpty else {
+            return true
+        }
+        try await self.askForRetentions()
         let expired = history.expiredMoments(upTo: newest.round, idle: idle, now: .now, self.settings)
         guard let (first, content) = try await self.readNewest(of: expired) else { return true }
 
@@ -100,7 +105,32 @@ extension BackupWriter {
         let old = (oldRounds + history.objects.bases.filter { $0.1 < nextBase && !bases.contains($0.1) }).map(\.0)
         guard !old.isEmpty || first.number > history.oldest else { return true }
         try await self.delete(old.prefix(Self.deletionLimit), keeping: first, in: history)
+        self.keeper.status.change { $0.oldestTime = first.time }
         return old.count <= Self.deletionLimit
+    }
+
+    /// Learns the retention periods of the members that could lead. Throws an error if only this node's own is known,
+    /// although another member may have one.
+    private func askForRetentions() async throws {
+        let others: [Configuration.Server] = self.member.driver.view.configuration.servers.filter {
+            $0.id != self.member.id && $0.role != .spare
+        }
+        let answers = await self.member.peers.askAll(others.map(\.address), StatusRequest(), timeout: .seconds(10))
+        let former: [UInt64: Duration] = self.shared.withLock { $0.retentions }
+        var known: [UInt64: Duration] = [:]
+        for server in others {
+            let id: UInt64 = server.id.rawValue
+            known[id] = former[id]
+            guard let report = try? answers[server.address]?.get().report, report.serverID == id, !report.waiting,
+                report.clusterNumber == self.cluster.number, report.continuousBackup?.retentionMilliseconds != 0
+            else { continue }
+            known[id] = Duration.milliseconds(report.continuousBackup?.retentionMilliseconds ?? 0)
+        }
+        self.shared.withLock { [known] in $0.retentions = known }
+        guard known.count < others.count, known.values.allSatisfy({ $0 == .zero }) else { return }
+        throw DqliteNodeError(
+            .backup,
+            "no restore point expires until another member reports its --backup-retention; start or upgrade one")
     }
 
     /// Deletes objects, and records that the moments before `first` have expired.

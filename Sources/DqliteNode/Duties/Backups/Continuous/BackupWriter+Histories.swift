@@ -74,7 +74,9 @@ extension BackupWriter {
             try await self.findLosses(of: newest, in: history)
             self.shared.withLock { ($0.names, $0.isInherited) = (History(label: history.label), true) }
             self.newest.change { $0 = newest }
-            return self.keeper.status.change { $0.storedTime = round.time }
+            return self.keeper.status.change {
+                ($0.storedTime, $0.oldestTime) = (round.time, history.moments.first?.time)
+            }
         }
     }
 
@@ -98,6 +100,7 @@ extension BackupWriter {
             try await blocking { try self.checkIsPast(last, content, in: history, needsProof: false) }
         }
         try await self.findLosses(of: newest, in: history)
+        self.keeper.status.change { $0.oldestTime = history.moments.first?.time }
         let wasLeft = history.rounds.first.map { first in
             histories.contains { $0.label != history.label && $0.rounds[$0.rounds.count - 1].time > first.time }
         }
@@ -115,7 +118,7 @@ extension BackupWriter {
         let former = self.shared.withLock { exchange(&$0, with: Shared(self.cluster)) }.names
         self.log(conflict, in: former)
         self.newest.change { $0 = nil }
-        self.keeper.status.change { ($0.storedIndex, $0.storedTime) = (nil, nil) }
+        self.keeper.status.change { ($0.storedIndex, $0.storedTime, $0.oldestTime) = (nil, nil, nil) }
         self.report(others: [former])
     }
 

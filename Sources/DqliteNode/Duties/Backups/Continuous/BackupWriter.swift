@@ -36,6 +36,8 @@ final class BackupWriter: Sendable {
         var lost: [DatabaseKey: UInt64] = [:]
         /// Whether the work on a round has failed since the last round was built.
         var hasFailed = false
+        /// The retention period that each other member has last reported, or zero if it has no backup.
+        var retentions: [UInt64: Duration] = [:]
 
         /// Begins in a new folder, because a storage that looks empty may have rounds with the same numbers later.
         init(_ cluster: ClusterID) {
@@ -67,7 +69,13 @@ final class BackupWriter: Sendable {
         self.beginning = (.now, first, engine.digests(at: engine.currentIndex))
     }
 
-    var settings: DqliteNodeConfiguration.ContinuousBackup { self.keeper.settings }
+    /// The settings of this node, with the longest retention period that a member is known to have.
+    var settings: DqliteNodeConfiguration.ContinuousBackup {
+        var settings: DqliteNodeConfiguration.ContinuousBackup = self.keeper.settings
+        settings.retention = max(settings.retention, self.shared.withLock { $0.retentions.values.max() } ?? .zero)
+        return settings
+    }
+
     var member: Membership { self.keeper.member }
     var names: History { self.shared.withLock { $0.names } }
 
@@ -205,6 +213,7 @@ final class BackupWriter: Sendable {
         let isComplete = outcome.problem == nil && outcome.databases.allSatisfy { $0.incompleteSince == 0 }
         self.keeper.status.change { [time = self.newest.current?.round.time] status in
             (status.storedIndex, status.storedTime) = (isComplete ? outcome.index : nil, time)
+            status.oldestTime = status.oldestTime ?? time
             if isComplete { status.completeAt = start }
         }
         return Look(databases: outcome.databases, start: start, lackedDisk: builder.pages.lacksDisk)

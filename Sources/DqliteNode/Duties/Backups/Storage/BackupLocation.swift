@@ -36,6 +36,16 @@ extension DqliteNodeConfiguration.ContinuousBackup {
     /// The location for messages.
     package var place: String { self.location.map(BackupLocation.redacted) ?? "the program's storage" }
 
+    /// The location without optional slashes, and with the server of a bucket.
+    var comparablePlace: String {
+        switch self.storage == nil ? self.location.flatMap(BackupLocation.init) : nil {
+        case nil: self.place
+        case .directory(let path): (path.hasPrefix("/") ? "/" : "") + path.split(separator: "/").joined(separator: "/")
+        case .s3(let bucket, let prefix):
+            "s3://\(bucket)/\(prefix) at \((try? S3Bucket(bucket, self.s3))?.host ?? "an unknown server")"
+        }
+    }
+
     /// Returns the storage, without contacting it.
     func makeStorage() throws(DqliteNodeError) -> any DqliteBackupStorage {
         if let storage = self.storage { return storage }
