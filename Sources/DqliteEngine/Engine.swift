@@ -337,10 +337,12 @@ package final class Engine: Sendable {
     ///
     /// It does no harm if the file is missing after a crash. The first transaction on a blank database writes its first
     /// page, so applying it without the file has the same result.
-    private func removeBlank(_ database: Database, _ state: inout State) {
+    func removeBlank(_ database: Database, _ state: inout State) {
         let key = DatabaseKey(database.name)
         // The thread that has applied the deletion may still be using the database, and does not call this method.
         guard Self.closeIfComplete(key, &state) else { return database.retryRemoval() }
+        // The last write of a closed session may have reached the file since the caller looked.
+        guard state.checkpoints[key]?.needsFile == false else { return }
         try? Files.remove(database.path)
         self.parts.changes?.forget(key)
         if let path = database.checksumPath { try? Files.remove(path) }

@@ -342,8 +342,9 @@ final class Database: AlarmTarget {
         self.lane.wake()
     }
 
-    /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
-    var isIdle: Bool { !self.isUnsettled && self.lane.isIdle }
+    /// Whether all admitted transactions are committed and applied, and no checkpoint is running. A transaction is in
+    /// the lane first, so that is checked first.
+    var isIdle: Bool { self.lane.isIdle && !self.isUnsettled }
 
     func resumeWrites() {
         self.state.withLock { $0.isPaused = false }
@@ -467,11 +468,14 @@ final class Database: AlarmTarget {
     }
 
     /// Whether the outcome of a write is not known yet, or a checkpoint is running or scheduled.
-    var isUnsettled: Bool {
-        let (hasOverlay, isBusy) = self.state.withLock {
-            ($0.hasOverlay, $0.inFlight > 0 || $0.held != nil || $0.checkpoint.isScheduled)
-        }
-        return isBusy || (hasOverlay && self.pager.uncutPages > 0)
+    var isUnsettled: Bool { self.state.withLock { $0.checkpoint.isScheduled || self.hasPendingWrites($0) } }
+
+    /// Returns `true` if the outcome of a write is not known yet. A write goes from uncut to in flight to unsaved under
+    /// the lock of the state, so a decision that releases the lock in between can miss it.
+    func hasPendingWrites(_ state: borrowing State) -> Bool {
+        if state.inFlight > 0 { return true }
+        if state.held != nil { return true }
+        return state.hasOverlay && self.pager.uncutPages > 0
     }
 
     /// Closes the file if it contains all changes and nothing uses the database.
@@ -480,11 +484,11 @@ final class Database: AlarmTarget {
     func closeIfComplete() -> CheckpointProgress? {
         let position = self.state.withLock { state -> CheckpointProgress? in
             guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken, !state.checkpoint.isFileRemoved,
-                !state.hasUnfinishedBatch
+                !state.hasUnfinishedBatch, !state.checkpoint.isScheduled, !self.hasPendingWrites(state)
             else { return nil }
             return state.checkpoint.progress
         }
-        guard let position, !self.isUnsettled, self.close() else { return nil }
+        guard let position, self.close() else { return nil }
         return position
     }
 
