@@ -82,6 +82,8 @@ final class FakeSession: StorageSession {
         var isPaused = false
         /// Whether the engine has closed the session.
         var isOver = false
+        /// Whether it has done so only to make room for another database.
+        var isRetired: Bool = false
         var wantsWriteLock = false
     }
 
@@ -131,6 +133,8 @@ final class FakeSession: StorageSession {
     }
 
     var isOver: Bool { self.state.withLock { $0.isOver } }
+
+    func claim() -> Bool { self.state.withLock { !$0.isRetired } }
 
     func interrupt() { self.state.withLock { $0.interrupts += 1 } }
 

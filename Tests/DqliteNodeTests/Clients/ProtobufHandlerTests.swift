@@ -151,6 +151,16 @@ import Testing
         #expect(session.runs.isEmpty && session.isClosed)
     }
 
+    @Test func refusalInTheSlotOfARetiredSessionKeepsTheConnection() throws {
+        let test: HandlerTest = try self.opened()
+        test.session.state.withLock { ($0.isOver, $0.isRetired) = (true, true) }
+        var request: Request = self.exec(2)
+        request.database = "refused"
+        try test.send(request)
+        #expect(try self.failure(test.envelopes(), id: 2).message == "no such name")
+        #expect(test.channel.isActive)
+    }
+
     @Test func malformedBodyFailsOnlyItsRequest() throws {
         let test = try self.connected()
         // An Open request with ID 9. The length of its name exceeds the body.

@@ -33,7 +33,7 @@ package final class ClientSession: Sendable {
     /// session for the sake of another database. Open a new one then.
     func claim() -> Bool { !self.isStateless || self.storage.claim() }
 
-    private func endClaim() { if self.isStateless { self.storage.endClaim() } }
+    func endClaim() { if self.isStateless { self.storage.endClaim() } }
 
     /// Whether the engine has closed the session, to stop, to install a snapshot, or to repair its database. Close the
     /// connection then, because only a new one can open the new databases.

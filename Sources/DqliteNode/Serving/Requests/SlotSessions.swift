@@ -24,7 +24,9 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
 
     /// Returns `true` if a connection is of no use anymore after a request has failed in a slot.
     func isSpent(after slot: Slot) -> Bool {
-        guard let session = self.sinks[slot]?.session else { return false }
+        // The next request replaces a session that the engine has retired.
+        guard let session = self.sinks[slot]?.session, session.claim() else { return false }
+        defer { session.endClaim() }
         guard case .session = slot, self.sinks.count == 1 else { return session.isOver }
         return session.isOver || session.isEnded
     }
