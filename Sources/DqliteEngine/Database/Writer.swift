@@ -10,7 +10,7 @@ final class Writer: @unchecked Sendable {
     let connection: Connection
     /// The generation of the overlay that the connection uses.
     let generation: UInt64
-    /// Whether the connection has TEMP objects or changed settings.
+    /// Whether the connection has TEMP objects or changed settings, or has shown its `data_version`.
     var hasOwnState = false
     #if PlantedDefects
         /// See ``EngineDefects/trustsSnapshotBeforeItOpens``.

@@ -29,6 +29,8 @@ final class Authorizer {
         var busyTimeout: Int?
         /// Whether the statement reads the result of a PRAGMA from a virtual table.
         var readsPragma = false
+        /// Whether that table is `pragma_data_version`.
+        var readsDataVersion: Bool = false
         /// Whether the statement reads TEMP objects or other state of the session's own connection.
         var needsConnection = false
         /// Whether the statement itself, and not only a trigger, calls `changes()` or `total_changes()`.
@@ -64,8 +66,8 @@ final class Authorizer {
     var rejection: String?
     var findings = Findings()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
-    /// PRAGMA can take effect even if its compilation fails afterwards.
-    private(set) var hasAllowedState = false
+    /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
+    var hasAllowedState = false
     var hasAllowedQueryOnly = false
     /// Whether VACUUM is running. It runs its own statements, including BEGIN and ATTACH of a database without a name,
     /// which the authorizer would otherwise reject.
@@ -181,6 +183,7 @@ final class Authorizer {
             }
             if let first, first[0] | 0x20 == 0x70, sqlite3_strnicmp(first, "pragma_", 7) == 0 {
                 self.findings.readsPragma = true
+                if sqlite3_stricmp(first + 7, "data_version") == 0 { self.findings.readsDataVersion = true }
                 if PragmaPolicy.readsConnection(String(cString: first + 7)), !self.allowsUseOfConnection() {
                     return false
                 }

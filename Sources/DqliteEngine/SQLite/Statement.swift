@@ -52,6 +52,8 @@ final class Statement {
         static let defersReindex = Traits(rawValue: 32768)
         /// A REINDEX, which SQLite does not compile again if it has found no index.
         static let isReindex: Traits = Traits(rawValue: 65536)
+        /// The statement reads `PRAGMA data_version`, whose values are comparable only within one connection.
+        static let readsDataVersion: Traits = Traits(rawValue: 131_072)
 
         /// A statement with one of these is never cached.
         static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes, .isReindex]
@@ -285,6 +287,9 @@ final class Statement {
         if sqlite3_stmt_isexplain(handle) != 0 { return [.isExplain, findings.needsConnection ? .needsOverlay : []] }
         // Virtual tables use PRAGMAs while other statements are compiled, so check the text too.
         if findings.pragma != nil, SQLText.begins(text, with: "PRAGMA") {
+            if findings.pragma?.lowercased() == "data_version", !findings.pragmaIsOfDatabase, !findings.pragmaWrites {
+                return [.isPragma, .needsOverlay, .readsDataVersion]
+            }
             // SQLite reports some PRAGMAs as writing although they only read (journal_mode), and others as reading
             // although they write (optimize).
             return [.isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsOfDatabase ? [] : .needsOverlay]
@@ -300,6 +305,7 @@ final class Statement {
         }
         if findings.readsChanges, !traits.contains(.isDefinition) { traits.insert(.readsChanges) }
         if findings.readsPragma { traits.insert(.readsPragma) }
+        if findings.readsDataVersion { traits.insert(.readsDataVersion) }
         // A definition raises the version of the schema itself.
         if findings.changesStatistics, !traits.contains(.isDefinition) { traits.insert(.changesStatistics) }
         if findings.isTransactionControl { traits.insert(.isTransactionControl) }

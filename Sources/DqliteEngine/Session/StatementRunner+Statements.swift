@@ -53,6 +53,9 @@ extension StatementRunner {
                 let isInBatch = execution.context.isBatch
                 try self.prepareDefinitions(for: statement, on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
+                if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
+                    (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
+                }
                 try self.bind()
                 try self.work(for: statement, on: connection)
                 let isCheck = execution.batch?.isChecking == true
