@@ -1,6 +1,7 @@
 /// The ability of a follower to store and apply entries (rules 21 and 51). Older nodes report nothing.
 package struct Capacity: Hashable, Sendable {
-    /// Whether the node cannot apply its next committed entry. It would serve no clients as the leader.
+    /// Whether the node cannot apply its next committed entry. It would serve no clients as the leader. A node
+    /// that is behind reports the same.
     package var cannotApply = false
     /// The size of the commands for which the log has allocated space, in bytes, or `nil` if it is not known.
     package var log: Int?

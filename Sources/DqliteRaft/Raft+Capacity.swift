@@ -50,6 +50,9 @@ extension Raft {
     /// The newest report of each other voter that responds.
     package var capacities: [(id: NodeID, capacity: Capacity)] { self.respondingVoters.map { ($0.id, $0.capacity) } }
 
+    /// Whether this node leads, but serves no clients until it has applied the entries of earlier terms.
+    package var appliesEarlierTerms: Bool { self.leadership.map { self.appliedIndex < $0.firstOwnIndex } ?? false }
+
     /// Returns a voter that could take over from this leader now, or `nil` if there is none.
     ///
     /// - Parameter space: If set, its log must be able to grow, and its files must be able to grow by this many bytes.
@@ -83,6 +86,7 @@ extension Raft {
         for position in self.outbox.indices {
             guard case .appendEntriesResult(var result) = self.outbox[position].message else { continue }
             result.report.capacity = self.capacity
+            if self.isBehind { result.report.capacity.cannotApply = true }
             self.outbox[position].message = .appendEntriesResult(result)
         }
     }

@@ -48,7 +48,7 @@ extension Raft {
     private mutating func returnVote() -> Bool {
         // The promotion of a member that does not respond would block all other changes.
         let returning = self.leadership?.peers.first { peer in
-            self.configuration[peer.id]?.awaitsVote == true && peer.isHealthy && self.keepsUp(peer)
+            self.configuration[peer.id]?.awaitsVote == true && peer.mayLead && self.keepsUp(peer)
         }
         guard let returning else { return false }
         let isAutomatic = self.configuration[returning.id]?.isAutomatic == true

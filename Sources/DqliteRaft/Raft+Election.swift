@@ -32,7 +32,8 @@ extension Raft {
         self.resetElectionTimer()
         guard self.isOnlyVoter || !self.protectsLeader else { return }
         // Such a node must still lead if the healthy voters lack some of its entries.
-        if self.cannotServe, !self.isOnlyVoter, self.skippedElections < Self.electionsLeftToOthers {
+        let leftToOthers: Int = self.cannotServe ? Self.electionsLeftToOthers : self.isBehind ? 1 : 0
+        if !self.isOnlyVoter, self.skippedElections < leftToOthers {
             self.skippedElections += 1
             return self.becomeFollower(term: self.term, leader: nil)
         }

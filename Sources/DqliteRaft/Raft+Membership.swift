@@ -94,17 +94,18 @@ extension Raft {
     private func hasCaughtUp(_ id: NodeID) -> Bool {
         if id == self.id { return true }
         guard let leadership = self.leadership, let position = leadership.position(of: id) else { return false }
-        return leadership.peers[position].match >= self.log.lastIndex && leadership.peers[position].isHealthy
+        return leadership.peers[position].match >= self.log.lastIndex && leadership.peers[position].mayLead
     }
 
     /// If the member has finished the current round, ends its promotion or starts the next round (thesis 4.2.1).
     ///
     /// A round ends when the member has all entries that were in the log at the start of the round. The member has
-    /// caught up if it has the whole log, or if a round took less than an election timeout.
+    /// caught up if it has the whole log, or if a round took less than an election timeout. It must also keep up
+    /// with applying the entries.
     mutating func continuePromotion() {
         guard let leadership = self.leadership, var promotion = leadership.promotion,
             let position = leadership.position(of: promotion.server),
-            leadership.peers[position].match >= promotion.roundEnd, leadership.peers[position].isHealthy
+            leadership.peers[position].match >= promotion.roundEnd, leadership.peers[position].mayLead
         else { return }
         if self.hasCaughtUp(promotion.server) || promotion.roundTicks < self.settings.electionTicks {
             self.finishPromotion(promotion)

@@ -32,6 +32,8 @@ extension Raft {
         #if PlantedDefects
             if self.defects.contains(.suspicionEndsPromise) { start = self.now }
         #endif
+        // The promises of the other voters can end a heartbeat later.
+        if self.isBehind { start = start + self.settings.tickInterval * self.settings.heartbeatTicks }
         self.suspicion = Suspicion(campaign: self.cannotServe ? nil : start + step * rank, pause: step * 2)
         return true
     }

@@ -57,6 +57,16 @@ import Testing
         #expect(status.removedNodes == (isMember ? [] : ["db3:9001"]))
     }
 
+    @Test func unappliedEntriesCountAsLag() throws {
+        let status: DqliteClusterStatus = try self.status { report in
+            (report.serving, report.leaderID, report.commitIndex) = (report.serverID == 1, 1, 10_000)
+            report.appliedIndex = [10_000, 9990, 1000][Int(report.serverID) - 1]
+            for position in 1...2 { report.members[position].follows = report.serving }
+        }
+        #expect(status.members.map(\.lag) == [0, 10, 9000])
+        #expect(status.members.map(\.health) == [.healthy, .healthy, .lagging])
+    }
+
     @Test func sizesOfAnOlderNodeAreUnknown() throws {
         let status = try self.status { $0.databases = [DatabaseReport(name: "a", fileSize: 8192)] }
         #expect(status.databases == [.init(name: "a", fileSize: 8192, size: nil, freeSize: nil)])

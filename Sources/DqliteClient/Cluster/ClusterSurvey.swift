@@ -144,9 +144,10 @@ struct ClusterSurvey: Sendable {
         var member = DqliteClusterStatus.Member(
             id: view.serverID, address: view.address, role: DqliteRole(view.role) ?? .spare,
             isAutomatic: view.automatic, awaitsVote: view.awaitsVote)
-        if view.follows { (member.lag, member.lastContact) = (view.lag, view.silence) }
-        if best.serving, best.serverID == member.id { member.lag = 0 }
         let answer = self.answer(of: view)
+        if view.follows { (member.lag, member.lastContact) = (view.lag(with: answer?.report), view.silence) }
+        if best.serving, best.serverID == member.id { member.lag = 0 }
+        member.missingEntries = member.lag.map { _ in view.lag }
         if let answer, !answer.isOld {
             let report = answer.report
             (member.version, member.failureDomain, member.weight) = (
@@ -185,6 +186,8 @@ struct ClusterSurvey: Sendable {
         if own?.members.isEmpty == true { return (best.serving ? .lagging : .failing, "it has no data") }
         if view.needsSnapshot { return (.lagging, "it needs a snapshot") }
         if view.lag > Self.tolerableLag { return (.lagging, "it lacks \(view.lag) entries") }
+        let lag: UInt64 = view.lag(with: own)
+        if lag > Self.tolerableLag, own?.serving != true { return (.lagging, "it has \(lag) entries to apply") }
         if view.awaitsVote { return (.lagging, "it gets its vote when it has caught up") }
         // Without the leader's report, only the member itself can say whether it has contact.
         let isUnconfirmed = !view.follows && own?.leaderID == 0 && (view.role == .voter || !best.serving)
@@ -236,4 +239,9 @@ struct ClusterSurvey: Sendable {
 
 extension MemberReport {
     fileprivate var silence: Duration { .milliseconds(self.silenceMilliseconds) }
+
+    /// Returns the number of entries that the member lacks, or has not applied according to its own report.
+    fileprivate func lag(with own: NodeReport?) -> UInt64 {
+        self.lag &+ (own.map { $0.commitIndex - min($0.commitIndex, $0.appliedIndex) } ?? 0)
+    }
 }

@@ -7,7 +7,7 @@ public struct DqliteClusterStatus: Hashable, Sendable {
 
         /// The member responds, and has the data that its role requires.
         public static let healthy = Health(description: "healthy")
-        /// The member lacks more than 1,000 entries, needs a snapshot, or does not have its vote yet.
+        /// The member has more than 1,000 entries to apply, needs a snapshot, or does not have its vote yet.
         public static let lagging = Health(description: "lagging")
         /// The member's data is damaged or lost, or its disk is full.
         public static let failing = Health(description: "failing")
@@ -30,8 +30,11 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var health = Health.healthy
         /// A human-readable reason why the member is not healthy.
         public var problem: String?
-        /// The number of committed entries that the member lacks, or `nil` if no leader sends it entries.
+        /// The number of committed entries that the member has not applied, or `nil` if no leader sends it entries. If
+        /// the member does not respond to the caller, only the entries that it lacks count.
         public var lag: UInt64?
+        /// The part of the lag that the member has not even stored.
+        package var missingEntries: UInt64?
         /// The time since the member last responded to the leader, or `nil` if no leader sends it entries. For a member
         /// that has never responded to this leader, it is the time since the election.
         public var lastContact: Duration?

@@ -75,8 +75,23 @@ struct MemberChanges: Sendable {
         }
     }
 
+    /// Waits while the target of a transfer, or every possible one, has much left to apply. Writes continue meanwhile.
+    private func waitUntilApplied(by target: NodeID?) async throws(EngineError) {
+        let end: MonotonicInstant = .now + self.consensus.commitTimeout
+        while let voters = try? await blocking({ self.member.driver.inspect { $0.raft.capacities } }) {
+            let areBehind: [Bool] = voters.filter { $0.id == target ?? $0.id }.map { $0.capacity.cannotApply }
+            if areBehind.isEmpty || areBehind.contains(false) { return }
+            guard MonotonicInstant.now < end else {
+                let reason: String = target.map { "node \($0) has not applied" } ?? "no other voter has applied"
+                throw .rejected(FailureCode.error, "leadership transfer failed: \(reason) its entries; try again later")
+            }
+            guard (try? await Task.sleep(for: self.consensus.heartbeatInterval / 2)) != nil else { throw .isStopping }
+        }
+    }
+
     /// Transfers leadership, and waits until the new leader serves clients.
     func handOver(to target: NodeID?) async throws(EngineError) {
+        try await self.waitUntilApplied(by: target)
         try await self.transferLeadership(to: target)
         let end = ContinuousClock.now + self.consensus.commitTimeout
         while ContinuousClock.now < end, !Task.isCancelled {

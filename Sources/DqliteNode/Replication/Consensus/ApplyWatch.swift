@@ -1,12 +1,18 @@
 import DqliteRaft
 
-/// Notices that a node does not apply its committed entries (rule 51).
+/// Notices that a node does not apply its committed entries, or has many left to apply (rule 51).
 struct ApplyWatch {
     /// How long the engine may wait before the node leaves the leadership to others, and before it reports that.
     private static let limits = (yielding: Duration.seconds(1), reporting: Duration.seconds(3))
     /// The limit for both if the engine names no obstacle. Its disk may hang, but a large transaction also takes time.
     private static let limitWithoutObstacle = Duration.seconds(10)
+    /// The age and the number of unapplied entries above which a node is behind. `dqlite status` uses the same number.
+    private static let backlog: (age: Duration, count: UInt64) = (.seconds(1), 1000)
 
+    /// How long the node has been behind, or zero if it is not. As the leader, it would let its clients wait.
+    private(set) var timeBehind: Duration = .zero
+    /// The commit indexes of the latest ticks, as far as they are not applied.
+    private var commits: [LogIndex] = []
     /// Whether other voters should lead.
     private(set) var yields = false
     /// The reason to report, or `nil` if the node applies its entries.
@@ -15,9 +21,16 @@ struct ApplyWatch {
     /// The time without progress. It is counted in ticks, so that a process that was paused does not blame its engine.
     private var waited = Duration.zero
 
-    /// - Parameter isDue: Whether a committed entry waits for the engine.
-    mutating func tick(_ interval: Duration, applied: LogIndex, isDue: Bool, obstacle: String?) {
-        self.waited = isDue && applied == self.applied ? self.waited + interval : .zero
+    /// - Parameter due: The newest entry that the engine could have applied.
+    mutating func tick(_ interval: Duration, applied: LogIndex, due: LogIndex, obstacle: String?) {
+        self.commits.append(due)
+        self.commits.removeAll { $0 <= applied }
+        let isLate: Bool = interval * (self.commits.count - 1) >= Self.backlog.age
+        if isLate { self.commits.removeFirst() }
+        let isBehind: Bool = isLate || due.rawValue > applied.rawValue + Self.backlog.count
+        self.timeBehind = isBehind ? self.timeBehind + interval : .zero
+
+        self.waited = applied < due && applied == self.applied ? self.waited + interval : .zero
         self.applied = applied
         let hangs = self.waited >= Self.limitWithoutObstacle
         guard self.waited >= Self.limits.yielding, obstacle != nil || hangs else {

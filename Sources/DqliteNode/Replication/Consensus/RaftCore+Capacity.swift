@@ -130,7 +130,10 @@ extension RaftCore {
         self.watchEngine()
 
         guard self.raft.role == .leader, self.transfer == nil, now >= self.shortages.nextTransfer ?? now else { return }
-        if self.shortages.apply.problem != nil, let successor = self.raft.successor() {
+        // The other voters may have the same backlog, and need a few heartbeats to report it.
+        let startsLate: Bool =
+            self.raft.appliesEarlierTerms && self.shortages.apply.timeBehind >= self.settings.electionTimeout / 2
+        if self.shortages.apply.problem != nil || startsLate, let successor = self.raft.successor() {
             // Such an engine cannot finish its transactions first.
             try? self.raft.transferLeadership(to: successor)
         } else if let since = self.shortages.lowSince, now - since >= Self.reclaimingTime,
@@ -160,10 +163,11 @@ extension RaftCore {
     private mutating func watchEngine() {
         let hadProblem = self.shortages.apply.problem != nil
         // The engine is closed while a snapshot is being installed.
-        let isDue = self.raft.appliedIndex < self.raft.commitIndex && !self.storage.isSuspended
+        let due: LogIndex = self.storage.isSuspended ? .zero : self.raft.commitIndex
         self.shortages.apply.tick(
-            self.settings.raft.tickInterval, applied: self.raft.appliedIndex, isDue: isDue, obstacle: self.obstacle)
+            self.settings.raft.tickInterval, applied: self.raft.appliedIndex, due: due, obstacle: self.obstacle)
         self.raft.capacity.cannotApply = self.shortages.apply.yields
+        self.raft.isBehind = self.shortages.apply.timeBehind > .zero
         if let problem = self.shortages.apply.problem {
             if !hadProblem { self.actions.notices.append(.cannotApply(problem)) }
         } else if hadProblem {

@@ -232,7 +232,7 @@ struct SmallDisksOrdeal: Sendable {
         // Only a leader that serves reports the lags reliably, so these are from before the kill.
         for voter in voters where voter.id != leader {
             let hasRoom = await self.hasRoom(Int(voter.id), for: self.rows.size)
-            if voter.lag == 0 || hasRoom { able += 1 }
+            if voter.missingEntries == 0 || hasRoom { able += 1 }
         }
         guard able <= voters.count / 2 else { return leader }
         self.cluster.trace("node \(leader) returns, because too many voters have no room for the entries")
@@ -277,7 +277,7 @@ struct SmallDisksOrdeal: Sendable {
             let index = self.newestIndex
             let running = await self.cluster.running
             acknowledged = try await self.cluster.administration.statusWithLeader().members.compactMap { member in
-                guard let lag = member.lag, running.contains(Int(member.id)) else { return nil }
+                guard let lag = member.missingEntries, running.contains(Int(member.id)) else { return nil }
                 return (Int(member.id), index - min(index, lag))
             }
         }
