@@ -129,8 +129,14 @@ typedef struct WalCkptInfo {
 // The frames of the second half follow this number, which is the last one of a region and belongs to no frame.
 #define SECOND_BASE (MAXIMUM_FRAMES + HASHTABLE_NPAGE_ONE)
 
+#define GROUP_REGIONS 64
+#define REGION_GROUPS ((MAXIMUM_REGIONS + GROUP_REGIONS - 1) / GROUP_REGIONS)
+
+// The table of regions has two levels, because a node keeps thousands of small ones.
 typedef struct rp_wal_index {
-    _Atomic(uint8_t *) regions[MAXIMUM_REGIONS];
+    _Atomic(void *) groups[REGION_GROUPS]; // each is NULL, or has GROUP_REGIONS atomic pointers
+    uint8_t *first;                        // region 0, which has the header
+    atomic_uint size;                      // of all groups and regions, in bytes
 } rp_wal_index;
 
 int rp_wal_index_init(rp_wal_index *index); // allocates the first region
@@ -155,6 +161,8 @@ typedef struct rp_frame {
     uint8_t header[8];       // the page number and the commit size; only WAL recovery would need salts and checksums
 } rp_frame;
 
+#define HALF_CHUNKS 18
+
 // One of the two ranges of frame numbers that a WAL uses in turn. SQLite looks only at frames above the nBackfill with
 // which its snapshot began, so snapshots in different halves never meet.
 //
@@ -162,9 +170,9 @@ typedef struct rp_frame {
 typedef struct rp_half {
     uint32_t base;               // the number before its first frame
     uint64_t start;              // the position of `base`
-    _Atomic(rp_frame *) *chunks; // NULL, or HALF_REGIONS pointers
     uint32_t highest;            // no frame above this one has a page; it can exceed mxFrame during a transaction
     uint32_t shed;               // rp_view_shed has freed the pages of all frames up to this one
+    _Atomic(rp_frame *) chunks[HALF_CHUNKS]; // allocated in order; each is twice as large as the one before
 } rp_half;
 
 typedef struct rp_main_file rp_main_file;

@@ -110,6 +110,8 @@ void rp_get_statistics(rp_database *database, rp_statistics *out) {
     out->backfilled_frames = rp_wal_index_nBackfill(&committed->index) - committed->current->base;
     out->retired_frames = frames_in(rp_view_other_half(committed));
     out->pages = rp_wal_index_header(&committed->index).nPage;
+    out->table_size = atomic_load(&committed->index.size) + database->commit_capacity * sizeof(rp_commit) +
+                      2 * sizeof(uint32_t) * database->checksums.capacity;
     pthread_mutex_lock(&database->overlay_mutex);
     out->captured_sequence = database->sequence;
     out->applied_sequence = database->applied_sequence;
@@ -117,7 +119,9 @@ void rp_get_statistics(rp_database *database, rp_statistics *out) {
     if (overlay != NULL) {
         out->overlay_frames = rp_wal_index_mxFrame(&overlay->index) - overlay->current->base;
         out->retired_frames += frames_in(rp_view_other_half(overlay));
+        out->table_size += atomic_load(&overlay->index.size);
     }
+    out->table_size += 2 * sizeof(rp_frame) * (out->committed_frames + out->overlay_frames + out->retired_frames);
     out->uncut_pages = database->uncut == NULL ? 0 : database->uncut->count;
     out->batches_in_flight = database->batches_in_flight;
     pthread_mutex_unlock(&database->overlay_mutex);

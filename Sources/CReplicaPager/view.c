@@ -10,22 +10,21 @@
 
 #include "internal.h"
 
-#define CHUNK 4096 // frames per chunk
+#define FIRST_CHUNK 64u // frames
+#define CHUNK_START(number) ((FIRST_CHUNK << (number)) - FIRST_CHUNK)
 
-_Static_assert(MAXIMUM_FRAMES / CHUNK < HALF_REGIONS, "a half has a chunk for each frame");
+_Static_assert(MAXIMUM_FRAMES < CHUNK_START(HALF_CHUNKS), "a half has a chunk for each frame");
 
 // MARK: Halves
+
+static int chunk_of(uint32_t place) { return 31 - __builtin_clz(place / FIRST_CHUNK + 1); }
 
 int rp_half_reserve(rp_half *half, uint32_t count) {
     if (count == 0) return SQLITE_OK;
     if (count > MAXIMUM_FRAMES) return SQLITE_FULL;
-    if (half->chunks == NULL) half->chunks = calloc(HALF_REGIONS, sizeof *half->chunks);
-    if (half->chunks == NULL) return SQLITE_NOMEM;
-    uint32_t last = count / CHUNK, first = last;
-    while (first > 0 && atomic_load_explicit(&half->chunks[first - 1], memory_order_relaxed) == NULL) first--;
-    for (uint32_t number = first; number <= last; number++) {
+    for (int number = 0, last = chunk_of(count); number <= last; number++) {
         if (atomic_load_explicit(&half->chunks[number], memory_order_relaxed) != NULL) continue;
-        rp_frame *chunk = calloc(CHUNK, sizeof *chunk);
+        rp_frame *chunk = calloc(FIRST_CHUNK << number, sizeof *chunk);
         if (chunk == NULL) return SQLITE_NOMEM;
         atomic_store_explicit(&half->chunks[number], chunk, memory_order_release);
     }
@@ -42,11 +41,9 @@ static void release_pages(rp_view *view, uint32_t after, uint32_t last) {
 }
 
 static void free_half(rp_view *view, rp_half *half) {
-    if (half->chunks == NULL) return;
+    if (atomic_load_explicit(&half->chunks[0], memory_order_relaxed) == NULL) return;
     rp_view_truncate(view, half->base);
-    for (int i = 0; i < HALF_REGIONS; i++) free(atomic_load_explicit(&half->chunks[i], memory_order_relaxed));
-    free(half->chunks);
-    half->chunks = NULL;
+    for (int i = 0; i < HALF_CHUNKS; i++) free(atomic_exchange_explicit(&half->chunks[i], NULL, memory_order_relaxed));
 }
 
 // Frees the half from before the last reset. Returns `false` if a snapshot still uses it.
@@ -106,11 +103,11 @@ int rp_view_reserve(rp_view *view, rp_half *half, uint64_t count) {
 // MARK: Frames
 
 rp_frame *rp_view_find_frame(rp_view *view, uint32_t number) {
-    const rp_half *half = half_of(view, number);
+    rp_half *half = half_of(view, number);
     uint32_t place = number - half->base;
-    if (place == 0 || place > MAXIMUM_FRAMES || half->chunks == NULL) return NULL;
-    rp_frame *chunk = atomic_load_explicit(&half->chunks[place / CHUNK], memory_order_acquire);
-    return chunk == NULL ? NULL : &chunk[place % CHUNK];
+    if (place == 0 || place > MAXIMUM_FRAMES) return NULL;
+    rp_frame *chunk = atomic_load_explicit(&half->chunks[chunk_of(place)], memory_order_acquire);
+    return chunk == NULL ? NULL : &chunk[place - CHUNK_START(chunk_of(place))];
 }
 
 rp_frame *rp_view_frame(rp_view *view, uint32_t number) {

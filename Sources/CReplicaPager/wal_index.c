@@ -19,23 +19,38 @@ _Static_assert(HASHTABLE_NPAGE_ONE == HASHTABLE_NPAGE - WALINDEX_HDR_SIZE / size
 
 // MARK: Regions
 
+// Returns the memory in a slot. If there is none and `extend` is true, allocates it.
+static void *memory_in(rp_wal_index *index, _Atomic(void *) *slot, unsigned size, bool extend) {
+    void *memory = atomic_load_explicit(slot, memory_order_acquire);
+    if (memory != NULL || !extend) return memory;
+    void *fresh = calloc(1, size);
+    if (fresh == NULL) return NULL;
+    if (!atomic_compare_exchange_strong(slot, &memory, fresh)) {
+        free(fresh); // another thread was faster
+        return memory;
+    }
+    atomic_fetch_add_explicit(&index->size, size, memory_order_relaxed);
+    return fresh;
+}
+
 uint8_t *rp_wal_index_region(rp_wal_index *index, int number, bool extend) {
     if (number < 0 || number >= MAXIMUM_REGIONS) return NULL;
-    uint8_t *region = atomic_load_explicit(&index->regions[number], memory_order_acquire);
-    if (region != NULL || !extend) return region;
-    uint8_t *fresh = calloc(1, WALINDEX_PGSZ);
-    if (fresh == NULL) return NULL;
-    if (atomic_compare_exchange_strong(&index->regions[number], &region, fresh)) return fresh;
-    free(fresh); // another thread was faster
-    return region;
+    _Atomic(void *) *group =
+        memory_in(index, &index->groups[number / GROUP_REGIONS], GROUP_REGIONS * sizeof *group, extend);
+    return group == NULL ? NULL : memory_in(index, &group[number % GROUP_REGIONS], WALINDEX_PGSZ, extend);
 }
 
 int rp_wal_index_init(rp_wal_index *index) {
-    return rp_wal_index_region(index, 0, true) == NULL ? SQLITE_NOMEM : SQLITE_OK;
+    index->first = rp_wal_index_region(index, 0, true);
+    return index->first == NULL ? SQLITE_NOMEM : SQLITE_OK;
 }
 
 void rp_wal_index_destroy(rp_wal_index *index) {
-    for (int i = 0; i < MAXIMUM_REGIONS; i++) free(atomic_load(&index->regions[i]));
+    for (int i = 0; i < REGION_GROUPS; i++) {
+        _Atomic(void *) *group = atomic_load(&index->groups[i]);
+        for (int k = 0; group != NULL && k < GROUP_REGIONS; k++) free(atomic_load(&group[k]));
+        free((void *)group);
+    }
 }
 
 // Returns the region that contains a frame, like walFramePage().
@@ -87,7 +102,7 @@ void rp_wal_index_append(rp_wal_index *index, uint32_t frame, uint32_t pgno) {
 // MARK: Header
 
 static WalIndexHdr *live_header(rp_wal_index *index) {
-    return (WalIndexHdr *)atomic_load_explicit(&index->regions[0], memory_order_relaxed);
+    return (WalIndexHdr *)index->first;
 }
 
 WalIndexHdr rp_wal_index_header(rp_wal_index *index) {

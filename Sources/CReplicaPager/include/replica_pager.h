@@ -176,6 +176,7 @@ typedef struct rp_statistics {
     uint32_t batches_in_flight;      // batches that were cut but not applied
     uint32_t connections;            // open connections, on all views
     uint32_t spill_files;            // open spill files
+    uint64_t table_size;             // approximate bytes of the WAL-indexes, frames, and checksums
     uint64_t page_buffers;           // page images in memory, in all views and batches
     uint64_t rejected_recoveries;    // attempts by SQLite to recover or checkpoint the WAL; 0 in a healthy node
     uint64_t rejected_frame_writes;  // attempts by SQLite to overwrite a captured frame; 0 in a healthy node
