@@ -92,6 +92,10 @@ static int copy_pages(rp_database *database, const uint64_t *order, uint32_t cou
     return SQLITE_OK;
 }
 
+void rp_backfill_trust_directory(rp_database *database) {
+    if (rp_file_exists(&database->file)) database->file.is_directory_synced = true;
+}
+
 int rp_backfill_run(rp_database *database) {
     if (!database->backfill.is_active) return SQLITE_MISUSE;
     int rc = rp_file_create(&database->file);

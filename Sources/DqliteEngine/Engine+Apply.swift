@@ -66,6 +66,7 @@ extension Engine {
                 let database = try self.database(named: name, isNeeded: true, &state)
                 state.applying = database
                 database.noteUse()
+                self.countGrowth(command.count, &state)
                 return database
             }
             if database.state.withLock({ $0.unapplied != nil }) { return database.retryUnapplied() }

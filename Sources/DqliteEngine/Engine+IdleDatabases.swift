@@ -5,13 +5,15 @@ internal import Synchronization
 /// Keeps the connections and files of the most recently used databases, within one budget for the node (rule 80).
 ///
 /// A request only marks its database as used. A sweep sorts the open databases once a second, or when an eighth of
-/// their limit has been opened.
+/// their limit has been opened, or an eighth of their budget has been applied.
 extension Engine {
     /// The number of databases that stay open however long they are idle.
     static let lastingCount: Int = 16
     private static let idleLimit: Duration = .seconds(60)
-    /// The memory of an open file with both its views, but without pages or connections, in bytes.
-    private static let fileMemory: Int = 320 << 10
+    /// The memory of an open file without its tables, pages, and connections, in bytes.
+    private static let fileMemory: Int = 12 << 10
+    /// The most that the tables of a recently used database count, so that its size alone does not close it.
+    private static let recentTableMemory: Int = 320 << 10
     /// Many threads open a database in each of their turns at the engine's lock. The one thread that closes databases
     /// keeps up only if it does more in its turn.
     private static let evictionsPerLock: Int = 32
@@ -26,39 +28,81 @@ extension Engine {
         self.parts.sweeper.request(atOnce: isUrgent)
     }
 
+    /// Notes the size of an entry that is being applied.
+    func countGrowth(_ size: Int, _ state: inout State) {
+        state.growth += size
+        if state.growth > self.configuration.idleMemory / 8 { self.parts.sweeper.request(atOnce: true) }
+    }
+
     func sweep() {
-        let now: Instant = self.clock.now
-        let open: [OpenDatabase] = self.state.withLock { state in
-            state.openings = 0
-            guard state.closeReason == nil, state.databases.count > 1 else { return [] }
-            for position in state.databases.values.indices
-            where state.databases.values[position].database.wasUsed.exchange(false, ordering: .relaxed) {
-                (state.databases.values[position].lastSeen, state.databases.values[position].isSurplus) = (now, false)
-            }
-            return state.databases.values.filter { !$0.isRestoring }
+        let (now, limits): (Instant, EngineConfiguration) = (self.clock.now, self.configuration)
+        let order: [OpenDatabase] = self.databasesByUse(now: now)
+        // The node has a descriptor for each of `maximumDatabases`.
+        let restLimit: Int = min(limits.maximumIdleDatabases + limits.maximumRestingDatabases, limits.maximumDatabases)
+        let tired: [Database] = order.prefix(restLimit).dropFirst(limits.maximumIdleDatabases)
+            .filter { !$0.isResting && !$0.isSurplus && $0.database.hasUnsavedPages }.map(\.database)
+        for start in stride(from: 0, to: tired.count, by: Self.evictionsPerLock) {
+            self.putToRest(tired[start...].prefix(Self.evictionsPerLock))
         }
         var (memory, isUnfinished, surplus): (Int, Bool, [Surplus]) = (0, false, [])
-        let order = open.sorted {
-            ($0.lastSeen?.nanoseconds ?? 0, $0.lastUse) > ($1.lastSeen?.nanoseconds ?? 0, $1.lastUse)
-        }
         // The limits for each database suffice for one of them.
         for (position, entry) in order.enumerated().dropFirst() {
             let (database, idleTime) = (entry.database, entry.lastSeen.map { now - $0 } ?? Self.idleLimit)
+            let statistics: rp_statistics = database.pager.statistics
+            let isRecent: Bool = position < limits.maximumIdleDatabases
             // The pages of a busy database have their own limits.
-            let pages = idleTime > Sweeper.interval ? database.pager.statistics.memory : 0
-            let (size, mayExpire) = (Self.fileMemory + database.idleMemory + pages, position >= Self.lastingCount)
-            let isUnwanted = memory + size > self.configuration.idleMemory || mayExpire && idleTime >= Self.idleLimit
+            let isBusy: Bool = idleTime <= Sweeper.interval && (isRecent || entry.sessions > 0)
+            let pages: Int = isBusy ? 0 : statistics.memory
+            let tables: Int = min(Int(statistics.table_size), isRecent ? Self.recentTableMemory : .max)
+            let size: Int = Self.fileMemory + tables + database.idleMemory + pages
+            let mayExpire: Bool = position >= Self.lastingCount
+            let isUnwanted = memory + size > limits.idleMemory || mayExpire && idleTime >= Self.idleLimit
             if !isUnwanted { memory += size }
-            if isUnwanted || entry.isSurplus || position >= self.configuration.maximumIdleDatabases {
+            let mayStay: Bool = isRecent || position < restLimit && statistics.unsavedFrames > 0
+            if isUnwanted || entry.isSurplus || !mayStay {
                 surplus.append((database, losesConnections: isUnwanted))
-            } else if mayExpire {
+            } else if mayExpire || !isRecent {
                 isUnfinished = true
             }
         }
+        self.parts.sweeper.lacksRoom.store(surplus.contains { $0.database.hasUnsavedPages }, ordering: .relaxed)
         for start in stride(from: 0, to: surplus.count, by: Self.evictionsPerLock) {
             isUnfinished = self.evict(surplus[start...].prefix(Self.evictionsPerLock)) || isUnfinished
         }
         if isUnfinished { self.parts.sweeper.request() }
+    }
+
+    /// Notes which databases were used since the last sweep, and returns all, the most recently used first.
+    private func databasesByUse(now: Instant) -> [OpenDatabase] {
+        let open: [OpenDatabase] = self.state.withLock { state in
+            (state.openings, state.growth) = (0, 0)
+            guard state.closeReason == nil, state.databases.count > 1 else { return [] }
+            for position in state.databases.values.indices
+            where state.databases.values[position].database.wasUsed.exchange(false, ordering: .relaxed) {
+                (state.databases.values[position].lastSeen, state.databases.values[position].isSurplus) = (now, false)
+                state.databases.values[position].isResting = false
+            }
+            return state.databases.values.filter { !$0.isRestoring }
+        }
+        return open.sorted { ($0.lastSeen?.nanoseconds ?? 0, $0.lastUse) > ($1.lastSeen?.nanoseconds ?? 0, $1.lastUse) }
+    }
+
+    /// Lets databases free all but their unsaved pages, unless clients keep them open. Those with retired sessions
+    /// finish that in the next sweep.
+    private func putToRest(_ databases: ArraySlice<Database>) {
+        var retired: [EngineSession] = []
+        let unused: [Database] = self.state.withLock { state in
+            databases.filter { database in
+                let key: DatabaseKey = DatabaseKey(database.name)
+                guard state.closeReason == nil, let open = state.databases[key], open.database === database,
+                    database !== state.applying, Self.retire(open, in: state, into: &retired)
+                else { return false }
+                if open.sessions == 0, database.rest() { state.databases[key]?.isResting = true }
+                return true
+            }
+        }
+        for session in retired { session.close {} }
+        for database in unused { database.closeIdleConnections() }
     }
 
     /// Closes databases after their checkpoints, unless clients keep them open. Returns `true` if that is still to come
@@ -96,11 +140,17 @@ extension Engine {
     }
 }
 
+extension Database {
+    fileprivate var hasUnsavedPages: Bool { self.state.withLock { $0.checkpoint.oldestUnsaved != nil } }
+}
+
 /// Runs the sweeps of an engine, one at a time.
 final class Sweeper: AlarmTarget, Job {
     static let interval: Duration = .seconds(1)
 
     let work: Mutex<@Sendable () -> Void> = Mutex({})
+    /// Whether the last sweep has found no room for a database with unsaved pages.
+    let lacksRoom: Atomic<Bool> = Atomic(false)
     private let hasAlarm: Atomic<Bool> = Atomic(false)
     private let isSubmitted: Atomic<Bool> = Atomic(false)
     private let clock: AlarmClock

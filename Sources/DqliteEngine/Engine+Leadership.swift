@@ -68,7 +68,7 @@ extension Engine {
         }
     }
 
-    /// Whether all admitted transactions are committed and applied, and no checkpoint is running.
+    /// Whether all admitted transactions are committed and applied.
     package var isIdle: Bool { self.openDatabases.allSatisfy(\.isIdle) }
 
     var openDatabases: [Database] { self.state.withLock { $0.databasesByName } }

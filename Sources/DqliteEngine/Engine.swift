@@ -33,6 +33,8 @@ package final class Engine: Sendable {
         var lastSeen: Instant?
         /// Whether the database closes as soon as its file is complete.
         var isSurplus: Bool = false
+        /// Whether the database has freed all that it can without a checkpoint, and was not used since.
+        var isResting: Bool = false
         /// Whether the database is a ``RestoredDatabase`` that is still catching up. Nothing else may use it.
         var isRestoring = false
     }
@@ -43,8 +45,10 @@ package final class Engine: Sendable {
         var databases: [DatabaseKey: OpenDatabase] = [:]
         /// Increases with each use of a database.
         var uses: UInt64 = 0
-        /// The number of databases that were opened since the last sweep.
+        /// The number of databases that were opened since the last sweep, or whose rest a session has ended.
         var openings: Int = 0
+        /// The size of the entries that were applied from the log since the last sweep, in bytes.
+        var growth: Int = 0
         var sessions: [UInt64: EngineSession] = [:]
         var lastSession: UInt64 = 0
         /// The last checkpoint of each database file when the engine started. Open databases track their own
@@ -407,6 +411,7 @@ package final class Engine: Sendable {
                 throw Self.doesNotExist(text, file: name.file)
             }
             state.databases[key]!.sessions += 1
+            if exchange(&state.databases[key]!.isResting, with: false) { self.countOpening(&state) }
             database.noteUse()
             state.lastSession += 1
             // The closure keeps the engine alive as long as a session is open.

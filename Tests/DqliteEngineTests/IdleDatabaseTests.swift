@@ -27,7 +27,9 @@ import Testing
     }
 
     @Test func databasesWithUnsavedPagesMakeRoomWithoutAnotherRequest() throws {
-        let engine = try TestEngine { ($0.maximumIdleDatabases, $0.checkpointIdleLimit) = (3, .seconds(3600)) }
+        let engine = try TestEngine {
+            ($0.maximumIdleDatabases, $0.maximumRestingDatabases, $0.checkpointIdleLimit) = (2, 1, .seconds(3600))
+        }
         try self.create(12, in: engine)
         self.wait { engine.engine.openDatabases.map(\.name) == ["10", "11", "9"] }
         for number in 0..<12 {
@@ -78,7 +80,7 @@ import Testing
     }
 
     @Test func closedDatabasesReportTheirSizes() throws {
-        let engine = try TestEngine { $0.maximumIdleDatabases = 1 }
+        let engine = try TestEngine { ($0.maximumIdleDatabases, $0.maximumRestingDatabases) = (1, 0) }
         for size in [20000, 60000] {
             let session = try engine.session("a")
             try session.exec(
@@ -95,7 +97,7 @@ import Testing
     }
 
     @Test func writesWaitWhileCheckpointsPileUp() throws {
-        let engine = try TestEngine { $0.maximumIdleDatabases = 1 }
+        let engine = try TestEngine { ($0.maximumIdleDatabases, $0.maximumRestingDatabases) = (1, 0) }
         let isHeld = Monitor(true)
         for _ in 0..<8 {
             _ = engine.engine.checkpointPool.submit(

@@ -426,6 +426,10 @@ int rp_backfill_begin(rp_database *database, uint64_t limit, uint64_t *index);
 /// Returns the digest of the database at the index that the backfill in progress will reach.
 uint64_t rp_backfill_digest(rp_database *database);
 
+/// Spares `rp_backfill_run` the sync of the directory, if the file exists. Call this during a backfill, and only if the
+/// directory has been synced since the file got its name.
+void rp_backfill_trust_directory(rp_database *database);
+
 /// Writes the pages and syncs the file. It holds no lock, so all other operations continue. Returns SQLITE_FULL if the
 /// disk is full, SQLITE_IOERR_WRITE, SQLITE_IOERR_TRUNCATE, SQLITE_CANTOPEN, or SQLITE_NOMEM; a later backfill may
 /// succeed. After SQLITE_IOERR_FSYNC or SQLITE_IOERR_DIR_FSYNC, the content of the file is unknown, so never try again.

@@ -67,6 +67,11 @@ extension Database {
 
     func checkpointAlarm(now: Instant) {
         if self.state.withLock({ exchange(&$0.checkpoint.awaitsRemoval, with: false) }) { self.checkpointed() }
+        self.beginCheckpointIfDue(now: now)
+    }
+
+    /// Begins a checkpoint if writers wait for it or its time has come, and sets its alarm otherwise.
+    func beginCheckpointIfDue(now: Instant) {
         let (begins, alarm) = self.state.withLock { state -> (Bool, Instant?) in
             let begins = state.checkpoint.begin(isDue: state.checkpoint.holdsWriters, now: now)
             guard !begins, let deadline = state.checkpoint.idleDeadline, !state.checkpoint.isScheduled else {
@@ -82,7 +87,8 @@ extension Database {
     /// That ends without further entries, even if these checkpoints fail.
     var awaitsOtherCheckpoints: Bool {
         // An engine without threads runs no checkpoint while an entry waits.
-        self.policy.time == nil && self.parts.waitingCheckpoints.withLock { $0 } > self.policy.maximumIdleDatabases / 4
+        self.policy.time == nil && self.parts.sweeper.lacksRoom.load(ordering: .relaxed)
+            && self.parts.waitingCheckpoints.withLock { $0 } > self.policy.maximumIdleDatabases / 4
             && self.state.withLock { $0.oldestNeeded == nil && $0.inFlight == 0 }
     }
 
@@ -175,6 +181,10 @@ extension Database {
             self.reportCheckpoint(OverlayLoss(error).text)
             return false
         }
+        // A file with content is older than this engine, or a checkpoint or a repair has made its name durable.
+        if self.parts.hasSyncedDirectory.withLock({ $0 }), self.state.withLock({ $0.checkpoint.needsFile }) {
+            self.pager.trustDirectory()
+        }
         let result = self.pager.runBackfill()
         guard result.value == SQLITE_OK else {
             self.pager.endBackfill(isComplete: false)
@@ -188,6 +198,7 @@ extension Database {
             }
             return false
         }
+        self.parts.hasSyncedDirectory.withLock { $0 = true }
         self.checkName()
         let needsFile = !self.pager.isBlank
         do throws(ReplicationFailure) {

@@ -14,7 +14,8 @@ extension Database {
         let (statistics, now) = (self.pager.statistics, self.parts.clock.now)
         let frames = statistics.unsavedFrames
         let fits = frames < policy.postponedPages && statistics.memory < policy.hardMemoryLimit / 8 * 3
-        let pays = fits && statistics.spill_files == 0 && self.canWait(at: now) && self.thinScatteredPages(of: frames)
+        // A checkpoint of a few pages is cheap, and new pages are rarely written again.
+        let pays = fits && statistics.spill_files == 0 && self.canWait(at: now) && self.thinPages() ?? -1 >= frames / 5
         let isPostponed = self.parts.postponement.withLock { holder in
             let own = ObjectIdentifier(self)
             guard holder.map({ $0.database == own || $0.end <= now }) ?? true else { return false }
@@ -40,13 +41,31 @@ extension Database {
         self.state.withLock { !$0.checkpoint.isFailing && $0.checkpoint.idleDeadline.map { now < $0 } == true }
     }
 
-    /// Returns `true` if many of the frames are of different pages of the file. A checkpoint of a few pages is cheap,
-    /// and new pages are rarely written again.
-    private func thinScatteredPages(of frames: Int) -> Bool {
+    /// Frees superseded images. Returns how many pages a checkpoint would overwrite, or `nil` if none can run.
+    private func thinPages() -> Int? {
         guard self.pager.beginBackfill(limit: self.parts.replicator.durableIndex.rawValue).0.value == SQLITE_OK else {
-            return false
+            return nil
         }
         defer { self.pager.endBackfill(isComplete: false) }
-        return self.pager.thinBackfill() >= frames / 5
+        return self.pager.thinBackfill()
+    }
+
+    /// Frees the overlay and the superseded images of a database that waits for its checkpoint (rule 80). No session
+    /// may exist or begin meanwhile. Returns `false` if a write or a checkpoint is in progress.
+    func rest() -> Bool {
+        let hasOverlay: Bool? = self.state.withLock { state -> Bool? in
+            guard !state.checkpoint.isScheduled, !state.hasUnfinishedBatch, !self.hasPendingWrites(state) else {
+                return nil
+            }
+            // The pager allows one backfill at a time.
+            state.checkpoint.isScheduled = true
+            return state.hasOverlay
+        }
+        guard let hasOverlay else { return false }
+        if hasOverlay { self.doomOverlay(.leadershipLost) }
+        if self.pager.statistics.spill_files == 0 { _ = self.thinPages() }
+        self.state.withLock { $0.checkpoint.isScheduled = false }
+        self.beginCheckpointIfDue(now: self.parts.clock.now)
+        return true
     }
 }

@@ -24,6 +24,8 @@ struct EngineParts: Sendable {
     let sweeper: Sweeper
     /// The number of checkpoints that wait for a thread.
     let waitingCheckpoints: Monitor<Int> = Monitor(0)
+    /// Whether a checkpoint has synced the directory. The previous process may have ended before it did so.
+    let hasSyncedDirectory: Monitor<Bool> = Monitor(false)
     let needed: NeededEntries = NeededEntries()
     let unappliedBatch = UnappliedBatch()
     let turns: PartTurns = PartTurns()
@@ -342,9 +344,9 @@ final class Database: AlarmTarget {
         self.lane.wake()
     }
 
-    /// Whether all admitted transactions are committed and applied, and no checkpoint is running. A transaction is in
-    /// the lane first, so that is checked first.
-    var isIdle: Bool { self.lane.isIdle && !self.isUnsettled }
+    /// Whether all admitted transactions are committed and applied. A transaction is in the lane first, so that is
+    /// checked first.
+    var isIdle: Bool { self.lane.isIdle && self.state.withLock { !self.hasPendingWrites($0) } }
 
     func resumeWrites() {
         self.state.withLock { $0.isPaused = false }

@@ -141,6 +141,7 @@ final class Pager: @unchecked Sendable {
     var backfillDigest: UInt64 { rp_backfill_digest(self.handle) }
     /// Frees superseded images, and returns the number of pages that the backfill would overwrite.
     func thinBackfill() -> Int { Int(rp_backfill_thin(self.handle)) }
+    func trustDirectory() { rp_backfill_trust_directory(self.handle) }
     func runBackfill() -> ResultCode { ResultCode(rp_backfill_run(self.handle)) }
     func endBackfill(isComplete: Bool) { rp_backfill_end(self.handle, isComplete) }
     func reset() -> ResultCode { ResultCode(rp_reset(self.handle)) }

@@ -67,7 +67,10 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         configuration.freeSpace = { _ in self.host.freeSpace }
         if let count = plan.sessionsPerTerm { configuration.sessionsPerTerm = count }
         configuration.newSchemaVersion = { [unowned self] in Int32(1 + self.cluster.random.below(1 << 30)) }
-        if self.cluster.seed.isMultiple(of: 5) { configuration.maximumIdleDatabases = 1 }
+        if self.cluster.seed % 5 < 2 {
+            configuration.maximumIdleDatabases = 1
+            configuration.maximumRestingDatabases = Int(self.cluster.seed % 5) * 2
+        }
         configuration.checkpointPages = plan.checkpointPages
         // This is the ratio of the defaults.
         configuration.postponedPages = 8 * plan.checkpointPages
