@@ -12,7 +12,7 @@ extension DqliteNodeConfiguration {
         engine.maximumDatabases = self.limits.databases
         if self.storage.maximumSQLMemory > 0 { engine.idleMemory = self.storage.maximumSQLMemory / 16 * 3 }
         engine.maximumIdleDatabases = self.fewOpenDatabases ?? max(2, engine.idleMemory / (768 << 10))
-        engine.maximumRestingDatabases = self.fewOpenDatabases.map { $0 - 1 } ?? 16 * engine.maximumIdleDatabases
+        engine.maximumRestingDatabases = self.fewOpenDatabases.map { $0 - 1 } ?? 4 * engine.maximumIdleDatabases
         engine.callerMayRunSQL = { !PeerEventLoop.isSharedWithCaller }
         engine.batchesInFlight = self.storage.batchesInFlight
         engine.maximumTransactionSize = self.storage.maximumTransactionSize
