@@ -5,6 +5,7 @@ SELECT name FROM item WHERE id = :id;
 SELECT * FROM item WHERE id = :id;
 
 -- name: itemsSince :many
+-- scan: ok
 SELECT name, state FROM item WHERE created >= :start ORDER BY id;
 
 -- name: addItem :exec
