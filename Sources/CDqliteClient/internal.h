@@ -446,6 +446,8 @@ struct dqlite_client_stmt {
     struct dqlc_error *failure;
     // The transaction in which the statement ran, or 0.
     uint64_t transaction;
+    // The session that has rolled back this transaction since the last step, or 0.
+    uint64_t rolled_back_in;
     dqlite_client_stmt *next_reader;
 };
 

@@ -41,6 +41,7 @@ static int end(dqlite_client_stmt *stmt, int status) {
     while (stmt->first_unread) dqlc_response_free(take_unread(stmt));
     free(stmt->failure);
     stmt->failure = NULL;
+    stmt->rolled_back_in = 0;
     if (client->receiver == stmt) client->receiver = NULL;
     dqlite_client_stmt **link = &client->readers;
     while (*link && *link != stmt) link = &(*link)->next_reader;
@@ -173,6 +174,10 @@ void dqlc_keep_unread(dqlite_client *client) {
 int dqlite_client_step(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
     int status = DQLITE_CLIENT_OK;
+    // A program that repeats its transaction must not get the rows of the last attempt.
+    bool is_repeated = stmt->rolled_back_in && (client->transaction || client->session != stmt->rolled_back_in);
+    if (is_repeated) dqlc_reset_quietly(stmt);
+    stmt->rolled_back_in = 0;
     if (stmt->traits.changes_rows && !stmt->traits.may_return_rows) {
         // With this request, an older node sends the counts too.
         status = dqlite_client_execute(stmt);

@@ -54,6 +54,7 @@ static int check_idle(dqlite_client_stmt *stmt) {
 }
 
 int dqlc_enter_statement(dqlite_client_stmt *stmt) {
+    if (stmt->rolled_back_in) dqlc_reset_quietly(stmt);
     int status = check_idle(stmt);
     if (status == DQLITE_CLIENT_OK) status = dqlc_check_parameters(stmt, &stmt->client->error);
     return status == DQLITE_CLIENT_OK ? dqlc_enter(stmt->client) : status;
@@ -173,6 +174,7 @@ const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int ind
 
 // Replaces a parameter with a value of the given kind, and returns the value, or NULL if that is a misuse.
 static Dqlite__Value *bind_kind(dqlite_client_stmt *stmt, int index, Dqlite__Value__KindCase kind) {
+    if (stmt->rolled_back_in) dqlc_reset_quietly(stmt);
     if (stmt->client->options[DQLITE_CLIENT_STRICT_BINDS] && check_idle(stmt) != DQLITE_CLIENT_OK) return NULL;
     if (index < 1 || (size_t)index > stmt->parameter_count) {
         dqlc_fail(

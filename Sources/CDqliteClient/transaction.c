@@ -60,6 +60,8 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 void dqlc_end_transaction(dqlite_client *client) {
     if (!client->transaction) return;
     if (!client->session) dqlc_close_session(client, client->transaction);
+    // A later transaction in the same session must not reset these statements.
+    for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
     client->error.outcome = dqlite_client_error_outcome(client);
     client->transaction = 0;
     client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = false;
@@ -135,6 +137,13 @@ int dqlite_client_commit(dqlite_client *client) {
 void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
     if (client->session) {
+        for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
+            next = stmt->next_reader;
+            if (stmt->transaction != client->transaction) continue;
+            stmt->rolled_back_in = client->session;
+            // The next step of an undone write must not report its success.
+            if (stmt->traits.may_return_rows) dqlc_reset_quietly(stmt);
+        }
         dqlc_keep_unread(client);
         // A ROLLBACK that times out costs the session.
         int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);

@@ -147,6 +147,25 @@ static void rows_continue_after_a_rollback(dqlite_client *client) {
     dqlite_client_finalize(stmt);
 }
 
+static void repeated_statement_starts_again(dqlite_client *client) {
+    enum { WRITE, BIND, EXECUTE, BEGIN, RESET };
+    for (int way = WRITE; way <= RESET; way++) {
+        dqlite_client_stmt *stmt = prepare(client, way == WRITE ? "INSERT INTO t VALUES (?) RETURNING x" : "SELECT ?");
+        OK(dqlite_client_bind_int64(stmt, 1, 1));
+        OK(dqlite_client_exec(client, "BEGIN"));
+        ROW(stmt);
+        dqlite_client_rollback(client);
+        if (way == BIND) OK(dqlite_client_bind_int64(stmt, 1, 2));
+        if (way == EXECUTE) OK(dqlite_client_execute(stmt));
+        if (way == BEGIN) OK(dqlite_client_exec(client, "BEGIN"));
+        if (way == RESET) OK(dqlite_client_reset_session(client));
+        ROW(stmt);
+        dqlite_client_finalize(stmt);
+        dqlite_client_rollback(client);
+    }
+    CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+}
+
 static void only_an_unused_session_is_replaced(dqlite_client *client) {
     const char *calls[] = {"SELECT 1 --~", "INSERT INTO t VALUES (1) --~", "BEGIN; INSERT INTO t VALUES (1) --~"};
     for (int index = 0; index < 3; index++) {
@@ -242,6 +261,7 @@ void test_sessions(const char *addresses) {
     RUN(timeout_leaves_no_new_transaction, client);
     RUN(lost_commit_stays_in_doubt, client);
     RUN(rows_continue_after_a_rollback, client);
+    RUN(repeated_statement_starts_again, client);
     RUN(session_stays_with_the_parent, client);
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, 1));
     RUN(only_an_unused_session_is_replaced, client);

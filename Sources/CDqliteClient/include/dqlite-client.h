@@ -189,7 +189,7 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 // asks for the lost response of any statement that commits. If an error ends the transaction of an earlier call, all
 // statements fail until you call dqlite_client_rollback().
 //
-// A call that times out or is interrupted leaves no transaction that it has begun. The rollback can take another
+// A call outside a transaction that times out or is interrupted leaves none open. The rollback can take another
 // DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction, as in SQLite.
 //
 // The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
@@ -333,8 +333,9 @@ DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 // the same effect. Does nothing outside a transaction.
 //
 // Without a session, this first resets the transaction's statements whose rows are being read. With
-// DQLITE_CLIENT_SESSION, they continue with the rows that they had before the rollback. If these need too much memory
-// or time, as dqlite_client_step() describes, a later step fails.
+// DQLITE_CLIENT_SESSION, it resets only writes, and first receives the remaining rows of a query, which continues with
+// them. If they need too much memory or time, as dqlite_client_step() describes, a later step fails. The query starts
+// again instead if its next use is a bind, dqlite_client_execute(), or a step in a new transaction or session.
 DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
 
 // The states of a transaction.
