@@ -19,7 +19,7 @@ from typing import Self
 apilevel, threadsafety, paramstyle = "2.0", 1, "qmark"
 Value = None | int | float | str | bytes
 Row = tuple[Value, ...]
-Parameters = Sequence[Value] | Mapping[str, Value]
+Parameters = Iterable[Value] | Mapping[str, Value]
 _CACHED_STATEMENTS = 128
 
 # These numbers are from dqlite-client.h, and from SQLite.
@@ -66,8 +66,9 @@ class Connection:
         """`timeout` limits each call, including its wait for the write lock, in seconds."""
         self._handle, self._timeout_ms, self._is_set_up = c_void_p(), round(timeout * 1000), False
         self._statements: dict[str, c_void_p] = {}
-        # close() waits for both a running call and interrupt(), which must not wait for each other.
-        self._call_lock, self._interrupt_lock = threading.Lock(), threading.RLock()
+        # close() waits for both a running call and interrupt(), which must not wait for each other. A finalizer
+        # can use the connection in the middle of a call, on the same thread.
+        self._call_lock, self._interrupt_lock = threading.RLock(), threading.RLock()
         self._free = weakref.finalize(self, _free, self._handle, self._statements)
         # Daemon threads still use their connections while the process exits.
         self._free.atexit = False  # type: ignore[misc]  # The stubs omit this property.
@@ -126,17 +127,22 @@ class Connection:
             result = Future()
 
     def _prepare(self, sql: str) -> c_void_p:
-        """Returns a statement. Only its first use needs a round trip for this."""
+        """Takes a statement out of the cache. Only its first use needs a round trip for this."""
         if not self._is_set_up:
             self._check(_c.dqlite_client_exec(self._client, b"PRAGMA busy_timeout = %d" % self._timeout_ms))
             self._is_set_up = True
         statement = self._statements.pop(sql, c_void_p())
         if not statement:
             self._check(_c.dqlite_client_prepare(self._client, _string(sql), byref(statement)))
-        self._statements[sql] = statement
+        return statement
+
+    def _put_back(self, sql: str, statement: c_void_p) -> None:
+        _c.dqlite_client_reset(statement)
+        _c.dqlite_client_clear_bindings(statement)
+        if self._statements.setdefault(sql, statement) is not statement:
+            _c.dqlite_client_finalize(statement)
         if len(self._statements) > _CACHED_STATEMENTS:
             _c.dqlite_client_finalize(self._statements.pop(next(iter(self._statements))))
-        return statement
 
     @property
     def in_transaction(self) -> bool:
@@ -201,8 +207,7 @@ class Cursor:
                 status = check(_c.dqlite_client_step(statement))
             names = [_c.dqlite_client_column_name(statement, index).decode() for index in columns]
         finally:
-            _c.dqlite_client_reset(statement)
-            _c.dqlite_client_clear_bindings(statement)
+            self.connection._put_back(sql, statement)
         self.description, self._rows = [(name, *[None] * 6) for name in names] or None, iter(rows)
         self.rowcount = len(rows) if names else _c.dqlite_client_changes(client)
         self.lastrowid = _c.dqlite_client_last_insert_rowid(client)
@@ -243,9 +248,9 @@ def _values(statement: c_void_p, parameters: Parameters) -> Sequence[Value]:
             return [parameters[name[1:].decode()] for name in names]
         except KeyError as error:
             raise ProgrammingError(f"the parameter {error} has no value") from None
-    if not isinstance(parameters, Sequence) or len(parameters) != count:
+    if isinstance(parameters, set | frozenset) or len(values := list(parameters)) != count:
         raise ProgrammingError(f"the statement needs a mapping, or a sequence of {count} values")
-    return parameters
+    return values
 
 
 def _string(text: str) -> bytes:

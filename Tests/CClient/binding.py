@@ -97,6 +97,10 @@ def test_parameters(connection: dqlite.Connection, link: Link) -> None:
     for sql, wrong in [("SELECT :name", {"a": 1}), ("SELECT :name", []), ("SELECT ?", {"a": 1}), ("SELECT ?", {1})]:
         test.assertRaises(sqlite3.ProgrammingError, plain.execute, sql, wrong)
         test.assertRaises(dqlite.ProgrammingError, connection.execute, sql, wrong)
+    test.assertEqual(connection.execute("SELECT ?, ?", {"a": 1, "b": 2}.values()).fetchall(), [(1, 2)])
+    # Like a finalizer, this uses the connection in the middle of a call.
+    nested = (connection.execute("SELECT ? + 1", [number]).fetchall()[0][0] for number in [1])
+    test.assertEqual(connection.execute("SELECT ? + 1", nested).fetchall(), [(3,)])
 
 
 def test_round_trips(connection: dqlite.Connection, link: Link) -> None:
