@@ -4,8 +4,9 @@ package enum SQLTransactionStep: Hashable, Sendable {
     /// The names have no quotes, and their ASCII letters are in lowercase.
     case savepoint([UInt8])
     case release([UInt8])
+    case rollbackTo([UInt8])
 
-    /// Returns the steps of all statements. A read and a ROLLBACK TO have none.
+    /// Returns the steps of all statements. A read has none.
     package static func all(in sql: String) -> [SQLTransactionStep] {
         SQLText.withBytes(of: sql) { sql in
             SQLStatements(sql).compactMap {
@@ -25,6 +26,7 @@ package enum SQLTransactionStep: Hashable, Sendable {
         case "BEGIN": self = .begin
         case "COMMIT", "END": self = .commit
         case "ROLLBACK" where !tokens().contains(where: { $0.isWord("TO", in: sql) }): self = .rollback
+        case "ROLLBACK": self = .rollbackTo(name(tokens().last ?? verb))
         case "SAVEPOINT": self = .savepoint(name(tokens().last ?? verb))
         case "RELEASE": self = .release(name(tokens().last ?? verb))
         case "INSERT", "REPLACE", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "ANALYZE", "REINDEX": self = .write

@@ -27,12 +27,19 @@ extension DqliteConnection {
     /// would swallow the next writes. Such a transaction is therefore rolled back.
     func finish(_ call: ManualTransaction.Call, _ sql: String, after error: DqliteError) async {
         var isOpen: Bool? = error.end?.inTransaction ?? (error.server?.reportsRollback == true ? false : nil)
-        if isOpen != false, error.wasStoppedOnNode, self.manualTransaction.withLock({ $0.belongs(to: call) }) {
-            await self.rollBack(file: error.file, line: error.line)
-            isOpen = false
+        if isOpen != false, error.wasStoppedOnNode {
+            if self.manualTransaction.withLock({ $0.belongs(to: call) }) {
+                await self.rollBack(file: error.file, line: error.line)
+                isOpen = false
+            } else if SQLText.mayBegin(sql), ManualTransaction.mayEnd(sql) {
+                // After "COMMIT; BEGIN", the open transaction can be the old one or the new one.
+                await self.close()
+                isOpen = false
+            }
         }
+        let wasSent: Bool = error.server != nil || error.outcome != .notCommitted
         self.changeManualTransaction { transaction in
-            transaction.failed(sql, mayHaveRun: error.wasStoppedOnNode || SQLText.hasSeveralStatements(sql))
+            transaction.failed(sql, mayHaveRun: error.wasStoppedOnNode || wasSent && SQLText.hasSeveralStatements(sql))
             transaction.end(call, isOpen: isOpen)
         }
     }

@@ -9,8 +9,13 @@ struct ManualTransaction {
         fileprivate let foundNoTransaction: Bool
     }
 
-    /// The BEGIN and the savepoints that are open.
-    private var levels: [SQLTransactionStep] = [] {
+    /// An open BEGIN or savepoint.
+    private struct Level {
+        var savepoint: [UInt8]?
+        var followsWrites: Bool = false
+    }
+
+    private var levels: [Level] = [] {
         didSet { if self.levels.isEmpty { self.hasWrites = false } }
     }
     /// Whether a write has succeeded in the transaction, and the program has not tried to end it since.
@@ -19,6 +24,8 @@ struct ManualTransaction {
     private var begun: Int = 0
 
     var mayBeOpen: Bool { self.running > 0 || !self.levels.isEmpty }
+
+    static func mayEnd(_ sql: String) -> Bool { SQLText.mayCommit(sql) || SQLText.hasRollback(sql) }
 
     /// Returns `nil` if a call has nothing to do with a transaction. Otherwise, report its end.
     mutating func begin(_ sql: String) -> Call? {
@@ -35,10 +42,15 @@ struct ManualTransaction {
     mutating func succeeded(_ sql: String) {
         for step in SQLTransactionStep.all(in: sql) {
             switch step {
-            case .begin: (self.levels, self.hasWrites) = ([step], false)
-            case .savepoint: self.levels.append(step)
+            case .begin: (self.levels, self.hasWrites) = ([Level()], false)
+            case .savepoint(let name): self.levels.append(Level(savepoint: name, followsWrites: self.hasWrites))
             case .release(let name):
-                if let index = self.levels.lastIndex(of: .savepoint(name)) { self.levels.removeSubrange(index...) }
+                guard let index = self.levels.lastIndex(where: { $0.savepoint == name }) else { continue }
+                self.levels.removeSubrange(index...)
+            case .rollbackTo(let name):
+                guard let index = self.levels.lastIndex(where: { $0.savepoint == name }) else { continue }
+                self.levels.removeSubrange((index + 1)...)
+                self.hasWrites = self.levels[index].followsWrites
             case .commit, .rollback: self.levels = []
             case .write: self.hasWrites = !self.levels.isEmpty
             }
@@ -49,8 +61,9 @@ struct ManualTransaction {
     ///
     /// - Parameter mayHaveRun: Whether any of its statements may have had an effect.
     mutating func failed(_ sql: String, mayHaveRun: Bool) {
-        if SQLText.mayCommit(sql) || SQLText.hasRollback(sql) { self.hasWrites = false }
-        if mayHaveRun, SQLText.mayBegin(sql) { self.levels = [.begin] }
+        // If a script has failed before its COMMIT, the node still has the transaction, and says so later.
+        if Self.mayEnd(sql), !SQLText.hasSeveralStatements(sql) || SQLText.mayBegin(sql) { self.hasWrites = false }
+        if mayHaveRun, SQLText.mayBegin(sql) { self.levels = [Level()] }
     }
 
     /// - Parameter isOpen: Whether the session had a transaction after the call, or `nil` if the node has not said so.
@@ -58,6 +71,6 @@ struct ManualTransaction {
         self.running -= 1
         // Unless the call ran alone, the node may have run another one after it.
         guard let isOpen = call.number == self.begun ? isOpen : true else { return }
-        if !isOpen { self.levels = [] } else if self.levels.isEmpty { self.levels = [.begin] }
+        if !isOpen { self.levels = [] } else if self.levels.isEmpty { self.levels = [Level()] }
     }
 }

@@ -16,6 +16,7 @@ struct OpenTransactionTests {
             ["SAVEPOINT a", "CREATE TABLE u (n)", "SAVEPOINT b", "ROLLBACK TO b", "RELEASE b"],
             ["BEGIN", "PRAGMA main.user_version = 7"], ["BEGIN; NO; COMMIT", "INSERT INTO t VALUES (1)"],
             ["BEGIN", "WITH s AS (SELECT 1) INSERT INTO t SELECT * FROM s", "BEGIN"],
+            ["BEGIN", "INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (1); COMMIT"],
         ]
         try await route.with { client, witness async throws in
             for calls in sessions {
@@ -44,6 +45,7 @@ struct OpenTransactionTests {
             ["SAVEPOINT a", "INSERT INTO t VALUES (3)", "RELEASE a"], ["BEGIN", "INSERT INTO t VALUES (1)"],
             ["BEGIN", "INSERT INTO t VALUES (9)", "INSERT OR ROLLBACK INTO t VALUES (1)"],
             ["SAVEPOINT a; INSERT INTO t VALUES (4); RELEASE SAVEPOINT \"A\"; SAVEPOINT a"],
+            ["SAVEPOINT a", "INSERT INTO t VALUES (9)", "ROLLBACK TO a"],
         ]
         try await route.with { client, witness async throws in
             for calls in sessions { try await self.run(calls, on: client) }
@@ -55,6 +57,7 @@ struct OpenTransactionTests {
         let short = DqliteCallOptions(timeout: .milliseconds(50))
         try await route.with { client, witness async throws in
             try await client.withConnection { connection in
+                _ = try? await connection.execute("BEGIN; SELECT ?")
                 await #expect(throws: DqliteError.self) {
                     try await connection.execute("BEGIN IMMEDIATE; SELECT pause(1) FROM wide", options: short)
                 }
@@ -65,7 +68,10 @@ struct OpenTransactionTests {
                 await #expect(throws: DqliteError.self) {
                     try await connection.execute("SAVEPOINT a; SELECT pause(1) FROM wide", options: short)
                 }
-                try await connection.execute("COMMIT")
+                try await connection.execute("COMMIT; BEGIN")
+
+                _ = try? await connection.execute("COMMIT; BEGIN; SELECT pause(1) FROM wide", options: short)
+                await #expect(throws: DqliteError.self) { try await connection.add(3) }
             }
             #expect(try await witness.numbers() == [1, 2])
         }
