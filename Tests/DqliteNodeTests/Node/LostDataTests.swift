@@ -264,6 +264,18 @@ private final class ByteLimit: ChannelInboundHandler {
         }
     }
 
+    @Test func formerMemberStopsBesideItsRecoveredCluster() async throws {
+        try await self.withMembers { members in
+            try await self.waitForVoters(members)
+            for member in members { await member.stop() }
+            try await DqliteNode(configuration: members[0].configuration, logger: Self.logger).recover()
+            try await members[0].restart { $0.start = .bootstrap }
+            _ = try await members[0].node.waitUntilReady()
+            try await members[1].restart()
+            #expect(await members[1].failure()?.message.contains("different clusters") == true)
+        }
+    }
+
     /// The recovered node forms a new cluster. To join it, the other nodes must start without their old data.
     @Test func recoveredNodeLeadsNewCluster() async throws {
         try await self.withMembers { members in

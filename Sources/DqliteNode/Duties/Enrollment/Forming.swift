@@ -87,7 +87,8 @@ struct Forming: Sendable {
         }
         guard let own else { return responses }
         return responses.filter { address, node in
-            guard let cluster = node.cluster, cluster != own else { return true }
+            // A recovered cluster has replaced this one, whose majority must not serve beside it.
+            guard let cluster = node.cluster, cluster != own, !cluster.isRecovered(from: own) else { return true }
             greeter.log(PeerError.otherCluster(cluster, own: own), about: address)
             return false
         }
