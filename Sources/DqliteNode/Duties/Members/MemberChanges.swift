@@ -66,6 +66,7 @@ struct MemberChanges: Sendable {
     func stepDown() async {
         guard self.member.driver.view.role == .leader, !self.member.isAlone else { return }
         do throws(EngineError) {
+            try await self.waitUntilApplied(by: nil)
             try await self.transferLeadership()
             // The next request of a client is rejected with "not leader", which is clearer than a closed connection.
             try? await Task.sleep(for: Self.stepDownPause)
