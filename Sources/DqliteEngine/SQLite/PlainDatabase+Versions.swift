@@ -49,6 +49,7 @@ extension PlainDatabase {
         }
         for name in names.union(self.staleIndexes).sorted() {
             let isStale: Bool = self.staleIndexes.contains(name)
+            var problem: String = "has other rows than"
             do throws(EngineError) {
                 let index = try IndexRows(name, in: self)
                 guard isStale || !self.uncheckedTables.contains(index.table.quoted(with: "'")) else { continue }
@@ -57,11 +58,12 @@ extension PlainDatabase {
                 guard error.code == UInt64(SQLITE_ERROR) || error.code == FailureCode.corrupt else { throw error }
                 // Without a comparison, the result of SQLite's check stands.
                 if !isStale, error.code != FailureCode.corrupt { continue }
+                if error.code != FailureCode.corrupt { problem = "fails the check, and cannot be compared with" }
             }
             guard self.reindexes else {
                 throw EngineError(
                     code: FailureCode.corrupt,
-                    quoting: "the database may be damaged: the index \(name.debugDescription) has other rows than its "
+                    quoting: "the database may be damaged: the index \(name.debugDescription) \(problem) its "
                         + #"table; use another copy, or check the table and run "dqlite import --reindex""#)
             }
             self.staleIndexes.insert(name)
