@@ -1,4 +1,4 @@
-/// What a statement that succeeds does to the transaction of its session.
+/// The effect of a successful statement on the transaction of its session.
 package enum SQLTransactionStep: Hashable, Sendable {
     case begin, commit, rollback, write
     /// The names have no quotes, and their ASCII letters are in lowercase.

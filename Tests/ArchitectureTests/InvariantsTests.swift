@@ -61,7 +61,7 @@ import Testing
             let parts = name.split { $0 == "." || $0 == "/" }
             let pattern =
                 path.hasSuffix(".swift")
-                ? #"\b(?:case|class|enum|func|let|protocol|struct|var)\b[^(:={\n]*\b\#(parts.last!)\b"#
+                ? #"\b(?:actor|case|class|enum|func|let|protocol|struct|var)\b[^(:={\n]*\b\#(parts.last!)\b"#
                 : #"(?m)^[#\w][\w *]*\b\#(parts.last!)\b"#
             #expect(text.contains(try Regex(pattern)), "\(path) does not declare \(name)")
             if parts.count > 1 {
