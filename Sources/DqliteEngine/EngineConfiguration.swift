@@ -76,7 +76,7 @@ package struct EngineConfiguration: Sendable {
     /// The number of open databases above which the engine closes the files of those that no session uses.
     package var maximumIdleDatabases: Int = 256
     /// The number of further databases that stay open, without connections, while their files lack pages.
-    package var maximumRestingDatabases: Int = 4096
+    package var maximumRestingDatabases: Int = 1024
     /// The memory for idle connections and open files of all databases but the most recently used one, in bytes.
     package var idleMemory: Int = 192 << 20
     /// The maximum number of prepared statements of a session.
