@@ -101,7 +101,9 @@ import Testing
             #expect(SQLText.hasSeveralStatements(sql) == (expected.count > 1), "\(sql)")
             #expect(SQLText.onlyReads(sql) == (expected.map(\.onlyReads) == [true]), "\(sql)")
             #expect(SQLText.valueCount(of: sql) == expected.map(\.valueCount).reduce(0, +), "\(sql)")
-            #expect(SQLTransactionStep.all(in: sql).count { $0 == .write } == expected.count { $0.writes }, "\(sql)")
+            // Only SQLite knows that this trigger does not exist.
+            let writes = expected.count { $0.writes } + sql.components(separatedBy: "DROP TRIGGER IF EXISTS").count - 1
+            #expect(SQLTransactionStep.all(in: sql).count { $0 == .write } == writes, "\(sql)")
             #expect(SQLText.hasRollback(sql) == has(SQLITE_TRANSACTION, "ROLLBACK"), "\(sql)")
             #expect(SQLText.mayCommit(sql) == has(SQLITE_TRANSACTION, "COMMIT"), "\(sql)")
             #expect(
@@ -110,6 +112,12 @@ import Testing
                 Set(SQLText.parameters(in: sql).filter { $0.first != "?" }) == Set(expected.flatMap(\.parameters)),
                 "\(sql)")
         }
+    }
+
+    @Test func argumentsOfAVirtualTableTakeNoValues() {
+        let sql = "CREATE VIRTUAL TABLE m USING fts4(a :b, c ?); SELECT ?"
+        #expect(Plain(schema: "").statements(of: sql).map(\.valueCount) == [0, 1])
+        #expect(SQLText.valueCount(of: sql) == 1)
     }
 
     /// The shell receives its input in pieces, which can end anywhere.

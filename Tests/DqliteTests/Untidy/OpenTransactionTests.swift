@@ -59,18 +59,18 @@ struct OpenTransactionTests {
             try await client.withConnection { connection in
                 _ = try? await connection.execute("BEGIN; SELECT ?")
                 await #expect(throws: DqliteError.self) {
-                    try await connection.execute("BEGIN IMMEDIATE; SELECT pause(1) FROM wide", options: short)
+                    try await connection.execute("BEGIN IMMEDIATE; SELECT sum(pause(n > 0)) FROM wide", options: short)
                 }
                 try await connection.add(1)
                 #expect(try await witness.numbers() == [1])
 
                 try await connection.execute("BEGIN; INSERT INTO t VALUES (2)")
                 await #expect(throws: DqliteError.self) {
-                    try await connection.execute("SAVEPOINT a; SELECT pause(1) FROM wide", options: short)
+                    try await connection.execute("SAVEPOINT a; SELECT sum(pause(n > 0)) FROM wide", options: short)
                 }
                 try await connection.execute("COMMIT; BEGIN")
 
-                _ = try? await connection.execute("COMMIT; BEGIN; SELECT pause(1) FROM wide", options: short)
+                _ = try? await connection.execute("COMMIT; BEGIN; SELECT sum(pause(n > 0)) FROM wide", options: short)
                 await #expect(throws: DqliteError.self) { try await connection.add(3) }
             }
             #expect(try await witness.numbers() == [1, 2])
