@@ -1,11 +1,17 @@
-/// Assertions for debug builds and the simulator.
+/// The conditions that always hold. No message from another node and no failure of storage can break one, so a
+/// violation is a bug in this module.
 extension Raft {
-    /// Checks the invariants. Methods that change the state call this when they start and when they return.
-    ///
-    /// No message from another node and no failure of storage can break an invariant, so a violation is a bug in this
-    /// module. In release builds, only the simulator runs these checks.
+    /// Checks the invariants in debug builds. Methods that change the state call this when they start and when they
+    /// return, so that the backtrace shows the cause.
     func checkInvariants() {
         assert(self.brokenInvariant == nil, "broken invariant: \(self.brokenInvariant ?? "")")
+    }
+
+    /// Checks the invariants in all builds, before a write or a message leaves Raft. The cluster tolerates a node that
+    /// crashes, but not one that acts on a wrong state. The function has its own frame, so that profiles show its cost.
+    @inline(never)
+    func requireInvariants() {
+        if let broken = self.brokenInvariant { fatalError("broken invariant: \(broken)") }
     }
 
     /// The first invariant that does not hold, or `nil` if all invariants hold.

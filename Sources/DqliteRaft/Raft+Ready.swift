@@ -2,8 +2,7 @@
 extension Raft {
     /// Returns the actions to perform now. Each action is returned only once. ``Ready`` describes their order.
     package mutating func ready() -> Ready {
-        self.checkInvariants()
-        defer { self.checkInvariants() }
+        defer { self.requireInvariants() }
         var ready = Ready()
         self.beginReadRound()
         self.sendAppends()

@@ -4,19 +4,17 @@ import Testing
 
 @testable import struct DqliteRaft.Raft
 
-/// The assertions that Raft checks in debug builds.
+/// The assertions that Raft checks.
 @Suite(.exclusive) struct InvariantTests {
-    #if DEBUG
-        @Test(.realTime("an exit test")) func brokenInvariantEndsTheProcess() async {
-            let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
-                let cluster = TestCluster(voters: 3)
-                cluster[1].raft.commitIndex = cluster[1].raft.lastIndex.next
-                cluster.tick(1)
-            }
-            let output = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
-            #expect(output.contains("the log has all committed entries"))
+    @Test(.realTime("an exit test")) func brokenInvariantEndsTheProcess() async {
+        let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
+            let cluster = TestCluster(voters: 3)
+            cluster[1].raft.acknowledgment.verified = cluster[1].raft.lastIndex.next
+            _ = cluster[1].raft.ready()
         }
-    #endif
+        let output = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+        #expect(output.contains("a follower acknowledges only entries in its log"))
+    }
 
     #if PlantedDefects
         /// Raft skips its assertions if a defect is planted. Otherwise, they would end the process before a test could
