@@ -41,7 +41,13 @@ func measureTenants(ctx context.Context, dqlite, copy, folder string) error {
 	g.row("With 1,000: CPU ms of a write to any / with 100", random, active)
 	g.row("With 1,000: syncs of a returning node / databases", g.syncsOfReturn(1000, folder), 1000)
 	g.row("With 1,000: pause of a failover in ms meanwhile / with one database", g.failoverAtReturn(1000), pause)
-	g.cost(g.creating(1000, all-1000))
+	created := 1000
+	if all > 5000 {
+		created = 4000
+		g.cost(g.creating(1000, created))
+		g.row("With 4,000: CPU ms of a write to any / with 100", g.cost(g.writing(created)), active)
+	}
+	g.cost(g.creating(created, all-1000))
 	g.row("CPU ms to create one of the last 1,000 / of the first 100", g.cost(g.creating(all-1000, all)), creation)
 	g.row("CPU ms of a write to 100 active ones / without the others", g.cost(g.writing(100)), active)
 	g.row("CPU ms of a write to any / with 1,000", g.cost(g.writing(all)), random)
