@@ -335,6 +335,7 @@ typedef struct rp_vfs {
     rp_database *database;
     rp_view_kind kind;
     char name[64];
+    atomic_bool is_registered;
 } rp_vfs;
 
 void rp_main_file_init(rp_main_file *file, rp_view *view); // retains the view
@@ -345,7 +346,7 @@ int rp_main_file_end_read(rp_main_file *file, int rc);
 void rp_main_file_save_version(rp_main_file *file, const uint8_t *page); // call this after reading page 1
 rp_main_file *rp_main_file_of(struct sqlite3 *connection); // NULL if the connection uses another VFS
 void rp_wal_file_init(rp_wal_file *file, rp_main_file *main);
-int rp_vfs_register(rp_vfs *vfs, rp_database *database, rp_view_kind kind);
+int rp_vfs_init(rp_vfs *vfs, rp_database *database, rp_view_kind kind);
 void rp_vfs_unregister(rp_vfs *vfs);
 int rp_any_lock(sqlite3_file *file, int level);
 int rp_any_unlock(sqlite3_file *file, int level);

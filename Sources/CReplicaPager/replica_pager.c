@@ -18,7 +18,7 @@ void rp_fail(const char *condition, const char *file, int line) {
 
 static void unregister(rp_database *database) {
     for (int kind = 0; kind < 2; kind++) {
-        if (database->vfs[kind].database != NULL) rp_vfs_unregister(&database->vfs[kind]);
+        rp_vfs_unregister(&database->vfs[kind]);
         database->vfs[kind].database = NULL;
     }
 }
@@ -61,9 +61,9 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     }
     if (rc == SQLITE_OK) {
         rp_wal_index_publish(&database->committed->index, 0, database->checksums.nPage);
-        rc = rp_vfs_register(&database->vfs[RP_COMMITTED], database, RP_COMMITTED);
+        rc = rp_vfs_init(&database->vfs[RP_COMMITTED], database, RP_COMMITTED);
     }
-    if (rc == SQLITE_OK) rc = rp_vfs_register(&database->vfs[RP_OVERLAY], database, RP_OVERLAY);
+    if (rc == SQLITE_OK) rc = rp_vfs_init(&database->vfs[RP_OVERLAY], database, RP_OVERLAY);
     if (rc != SQLITE_OK) {
         free_database(database);
         return rc;

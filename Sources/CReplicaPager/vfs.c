@@ -72,7 +72,7 @@ static int vfs_full_pathname(sqlite3_vfs *base, const char *name, int size, char
     return SQLITE_OK;
 }
 
-int rp_vfs_register(rp_vfs *vfs, rp_database *database, rp_view_kind kind) {
+int rp_vfs_init(rp_vfs *vfs, rp_database *database, rp_view_kind kind) {
     sqlite3_vfs *real = sqlite3_vfs_find(NULL);
     if (real == NULL) return SQLITE_ERROR;
     vfs->base = *real; // keep its functions for random numbers, time, and sleeping
@@ -91,11 +91,21 @@ int rp_vfs_register(rp_vfs *vfs, rp_database *database, rp_view_kind kind) {
     vfs->base.xDelete = vfs_delete;
     vfs->base.xAccess = vfs_access;
     vfs->base.xFullPathname = vfs_full_pathname;
-    return sqlite3_vfs_register(&vfs->base, 0);
+    return SQLITE_OK;
+}
+
+// SQLite keeps all VFSes in one list, which it searches for each change. A follower opens thousands of databases
+// without any connection, so only the first connection registers a VFS. It does no harm if two threads do so.
+static int rp_vfs_register(rp_vfs *vfs) {
+    if (atomic_load(&vfs->is_registered)) return SQLITE_OK;
+    if (vfs->database == NULL) return SQLITE_ERROR; // the file is closed
+    int rc = sqlite3_vfs_register(&vfs->base, 0);
+    if (rc == SQLITE_OK) atomic_store(&vfs->is_registered, true);
+    return rc;
 }
 
 void rp_vfs_unregister(rp_vfs *vfs) {
-    sqlite3_vfs_unregister(&vfs->base);
+    if (atomic_exchange(&vfs->is_registered, false)) sqlite3_vfs_unregister(&vfs->base);
 }
 
 // MARK: Connections
@@ -129,7 +139,8 @@ int rp_connection_open(rp_database *database, rp_view_kind kind, sqlite3 **out) 
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE | SQLITE_OPEN_URI;
     sqlite3 *connection = NULL;
     char *uri = uri_of(file_name(database));
-    int rc = uri == NULL ? SQLITE_NOMEM : sqlite3_open_v2(uri, &connection, flags, database->vfs[kind].name);
+    int rc = uri == NULL ? SQLITE_NOMEM : rp_vfs_register(&database->vfs[kind]);
+    if (rc == SQLITE_OK) rc = sqlite3_open_v2(uri, &connection, flags, database->vfs[kind].name);
     sqlite3_free(uri);
     rp_main_file *file = rc == SQLITE_OK ? rp_main_file_of(connection) : NULL;
     if (rc == SQLITE_OK && file == NULL) rc = SQLITE_ERROR;
