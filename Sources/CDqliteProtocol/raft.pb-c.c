@@ -1946,7 +1946,7 @@ const ProtobufCMessageDescriptor dqlite__read_index_result__descriptor =
   (ProtobufCMessageInit) dqlite__read_index_result__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[10] =
+static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[12] =
 {
   {
     "server_id",
@@ -2068,6 +2068,30 @@ static const ProtobufCFieldDescriptor dqlite__peer_hello__field_descriptors[10] 
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "moves",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PeerHello, moves),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "moved_to",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__PeerHello, moved_to),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__peer_hello__field_indices_by_name[] = {
   7,   /* field[7] = address */
@@ -2077,6 +2101,8 @@ static const unsigned dqlite__peer_hello__field_indices_by_name[] = {
   4,   /* field[4] = directory_id */
   1,   /* field[1] = expected_id */
   5,   /* field[5] = list_checksum */
+  11,   /* field[11] = moved_to */
+  10,   /* field[10] = moves */
   8,   /* field[8] = newest_version */
   6,   /* field[6] = nonce */
   0,   /* field[0] = server_id */
@@ -2084,7 +2110,7 @@ static const unsigned dqlite__peer_hello__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__peer_hello__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 10 }
+  { 0, 12 }
 };
 const ProtobufCMessageDescriptor dqlite__peer_hello__descriptor =
 {
@@ -2094,7 +2120,7 @@ const ProtobufCMessageDescriptor dqlite__peer_hello__descriptor =
   "Dqlite__PeerHello",
   "dqlite",
   sizeof(Dqlite__PeerHello),
-  10,
+  12,
   dqlite__peer_hello__field_descriptors,
   dqlite__peer_hello__field_indices_by_name,
   1,  dqlite__peer_hello__number_ranges,

@@ -547,6 +547,51 @@ void   dqlite__node_identity__free_unpacked
   assert(message->base.descriptor == &dqlite__node_identity__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__move_record__init
+                     (Dqlite__MoveRecord         *message)
+{
+  static const Dqlite__MoveRecord init_value = DQLITE__MOVE_RECORD__INIT;
+  *message = init_value;
+}
+size_t dqlite__move_record__get_packed_size
+                     (const Dqlite__MoveRecord *message)
+{
+  assert(message->base.descriptor == &dqlite__move_record__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__move_record__pack
+                     (const Dqlite__MoveRecord *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__move_record__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__move_record__pack_to_buffer
+                     (const Dqlite__MoveRecord *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__move_record__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__MoveRecord *
+       dqlite__move_record__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__MoveRecord *)
+     protobuf_c_message_unpack (&dqlite__move_record__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__move_record__free_unpacked
+                     (Dqlite__MoveRecord *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__move_record__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__installation_record__init
                      (Dqlite__InstallationRecord         *message)
 {
@@ -1637,6 +1682,57 @@ const ProtobufCMessageDescriptor dqlite__node_identity__descriptor =
   dqlite__node_identity__field_indices_by_name,
   1,  dqlite__node_identity__number_ranges,
   (ProtobufCMessageInit) dqlite__node_identity__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__move_record__field_descriptors[2] =
+{
+  {
+    "moves",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MoveRecord, moves),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "moved_to",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MoveRecord, moved_to),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__move_record__field_indices_by_name[] = {
+  1,   /* field[1] = moved_to */
+  0,   /* field[0] = moves */
+};
+static const ProtobufCIntRange dqlite__move_record__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__move_record__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.MoveRecord",
+  "MoveRecord",
+  "Dqlite__MoveRecord",
+  "dqlite",
+  sizeof(Dqlite__MoveRecord),
+  2,
+  dqlite__move_record__field_descriptors,
+  dqlite__move_record__field_indices_by_name,
+  1,  dqlite__move_record__number_ranges,
+  (ProtobufCMessageInit) dqlite__move_record__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__installation_record__field_descriptors[9] =

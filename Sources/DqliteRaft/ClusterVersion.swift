@@ -21,8 +21,10 @@ package struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable,
     package static let definitions = ClusterVersion(rawValue: 4)
     /// The first version in which all members keep to a record that gives one of SQLite's names another meaning.
     package static let replacedDefinitions = ClusterVersion(rawValue: 5)
+    /// The first version that records the moves of the members' data directories.
+    package static let moves: ClusterVersion = ClusterVersion(rawValue: 6)
     /// The newest version that this program supports.
-    package static let newest = ClusterVersion(rawValue: 5)
+    package static let newest = ClusterVersion(rawValue: 6)
 
     package var description: String { "\(self.rawValue)" }
 

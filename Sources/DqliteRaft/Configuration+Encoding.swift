@@ -21,7 +21,8 @@ extension Configuration {
     ///
     /// It consists of the version, the time and the number of the cluster ID, the number of servers, and for each
     /// server its ID, its null-terminated address, its role, its directory, and its flags.
-    /// Fields are not aligned. Zeros pad the data to a multiple of 8 bytes.
+    /// Fields are not aligned. Zeros pad the data to a multiple of 8 bytes. The last moves follow, of the servers that
+    /// have one.
     package func encoded() -> [UInt8] {
         var bytes: [UInt8] = [self.version.rawValue]
         Self.append(self.cluster?.created ?? 0, to: &bytes)
@@ -34,9 +35,11 @@ extension Configuration {
             bytes.append(server.role.rawValue)
             Self.append(server.directory?.rawValue ?? 0, to: &bytes)
             let isAutomatic = server.isAutomatic && self.version >= .automaticRoles
-            bytes.append((server.awaitsVote ? 1 : 0) | (isAutomatic ? 2 : 0))
+            let flags: UInt8 = (server.awaitsVote ? 1 : 0) | (isAutomatic ? 2 : 0)
+            bytes.append(server.lastMove == nil ? flags : flags | 4)
         }
         bytes.append(contentsOf: repeatElement(0, count: (8 - bytes.count % 8) % 8))
+        for move in self.servers.compactMap(\.lastMove) { Self.append(move.rawValue, to: &bytes) }
         return bytes
     }
 
@@ -53,6 +56,8 @@ extension Configuration {
         guard count <= UInt64(rest.count / 19) else { throw .truncated }
         var servers: [Server] = []
         servers.reserveCapacity(Int(count))
+        let knownFlags: UInt8 = version >= .moves ? 7 : version >= .automaticRoles ? 3 : 1
+        var moved: [Int] = []
         for _ in 0..<count {
             let id = NodeID(try Self.popWord(from: &rest))
             guard id.rawValue != 0, !servers.contains(where: { $0.id == id }) else { throw .invalidID(id) }
@@ -63,13 +68,16 @@ extension Configuration {
             guard let role = Role(rawValue: number) else { throw .unknownRole(number) }
             let directory = try Self.popWord(from: &rest)
             guard let flag = rest.popFirst() else { throw .truncated }
-            guard flag <= (version >= .automaticRoles ? 3 : 1) else { throw .invalidFlag(flag) }
+            guard flag <= knownFlags else { throw .invalidFlag(flag) }
             var server = Server(
                 id: id, address: address, role: role, directory: directory == 0 ? nil : DirectoryID(rawValue: directory)
             )
             (server.awaitsVote, server.isAutomatic) = (flag & 1 != 0, flag & 2 != 0)
+            if flag & 4 != 0 { moved.append(servers.count) }
             servers.append(server)
         }
+        rest = rest.dropFirst((8 - (bytes.count - rest.count) % 8) % 8)
+        for position in moved { servers[position].lastMove = Move(rawValue: try Self.popWord(from: &rest)) }
         self.init(cluster: cluster.number == 0 ? nil : cluster, servers: servers, version: version)
     }
 

@@ -17,9 +17,13 @@ package struct Configuration: Hashable, Sendable {
         /// The address at which other nodes reach this member.
         package var address: String
         package var role: Role
-        /// The data directory to which the member is bound, or `nil` until a new member becomes a voter. The member's
+        /// The data directory to which the member is bound, or `nil` until a new member moves or becomes a voter. Its
         /// vote counts only if it comes from this directory.
-        package var directory: DirectoryID?
+        package var directory: DirectoryID? {
+            didSet { if self.directory != oldValue { self.lastMove = nil } }
+        }
+        /// The newest recorded move of that directory. Only version 6 and later ones store this.
+        package var lastMove: Move?
         /// Whether the leader makes the member a voter once it has caught up, because it has lost its vote together
         /// with its data, or replaces an absent voter.
         package var awaitsVote = false

@@ -8,6 +8,7 @@ extension Raft {
         }
         guard self.follow(sender, term: request.term), !self.storageHasFailed else { return }
         self.isUrged = request.report.urges
+        self.announcedCommit = max(self.announcedCommit, request.leaderCommit)
         if request.round > self.acknowledgment.round {
             let longest = self.settings.electionTimeout
             self.promise.renew(for: request.promise > .zero ? min(request.promise, longest) : longest)

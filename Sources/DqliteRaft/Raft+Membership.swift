@@ -2,8 +2,8 @@
 package enum ConfigurationChange: Hashable, Sendable {
     /// Adds a member as a spare.
     case add(NodeID, address: String)
-    /// Changes the address of a member.
-    case move(NodeID, address: String)
+    /// Records where a data directory runs, and its last move. This changes nothing unless it is the member's.
+    case move(NodeID, address: String, DirectoryID?, Moves)
     /// Changes the role of a member. A future voter must catch up with the log first.
     case assign(NodeID, Configuration.Role)
     /// Like ``assign(_:_:)``, but also accepts the member's current role, and can let the cluster change it later.
@@ -63,6 +63,13 @@ extension Raft {
             return nil
         }
         return self.appendConfiguration(self.bound(changed, change))
+    }
+
+    /// The configuration in use if it is committed, and this node has all that its leader has committed. Otherwise,
+    /// `nil`, because a node that catches up passes through old configurations.
+    package var confirmedConfiguration: Configuration? {
+        guard self.leader != nil, self.log.term(at: self.commitIndex) == self.term else { return nil }
+        return self.commitIndex >= max(self.configurationIndex, self.announcedCommit) ? self.configuration : nil
     }
 
     /// Returns a configuration in which a new voter is bound to the directory that has caught up.
@@ -155,10 +162,18 @@ extension Configuration {
                 throw .alreadyMember(other.id)
             }
             changed.servers.append(Server(id: id, address: address, role: .spare))
-        case .move(let id, let address):
+        case .move(let id, let address, let directory, let moves):
             guard let position = self.servers.firstIndex(where: { $0.id == id }) else { throw .unknownServer(id) }
+            var server: Server = self.servers[position]
+            // A member without a vote can have any directory, but a move needs one that it refers to.
+            if self.version >= .moves, !server.hasSeat, server.directory != directory {
+                server.directory = moves.last == nil ? nil : directory
+            }
+            guard server.owns(directory, with: moves) else { break }
             // Another member may still have this address in the configuration, because it has moved too.
-            changed.servers[position].address = address
+            server.address = address
+            if self.version >= .moves, server.directory != nil { server.lastMove = moves.last }
+            changed.servers[position] = server
         case .assign(let id, let role):
             if let server = self[id], server.role == role, !server.awaitsVote { throw .sameRole(id) }
             return try self.applying(.place(id, role, isAutomatic: false))

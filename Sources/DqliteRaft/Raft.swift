@@ -59,6 +59,8 @@ package struct Raft: Sendable {
     package internal(set) var leader: NodeID?
     /// The index of the last entry that is known to be committed.
     package internal(set) var commitIndex: LogIndex
+    /// The highest commit index that a leader has sent. The log may lack that entry.
+    var announcedCommit: LogIndex = .zero
     var applying: Applying
     /// The latest time that was passed to Raft.
     var now: MonotonicInstant

@@ -33,7 +33,7 @@ struct ClusterAdministrationTests {
             try await client.cluster.transferLeadership(to: 1)
             var status = try await client.cluster.status()
             #expect(status.isHealthy && status.leader == 1 && status.tolerableFailures == 2)
-            #expect(status.databases.map(\.name) == ["test"] && status.version == 5)
+            #expect(status.databases.map(\.name) == ["test"] && status.version == 6)
 
             await cluster.stop(5)
             cluster.disconnect(4)

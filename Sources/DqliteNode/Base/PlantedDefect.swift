@@ -20,6 +20,8 @@
         case ignoresFailedRead, usesAnyVersion, ignoresLastRead, keepsWaitingAfterChange
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
+        /// The directory that a move has left behind keeps its vote (rule 83).
+        case ignoresMoves
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 

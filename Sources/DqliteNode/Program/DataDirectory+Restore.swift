@@ -28,6 +28,7 @@ extension DataDirectory {
                 "This node runs alone, so it continues with the restored data", metadata: ["setting": "\(setting)"])
         }
         identity.directoryID = UInt64.random(in: 1..<UInt64.max)
+        // This omits the record of moves, which belongs to the old ID.
         try self.replace(self.identityPath, with: identity.sealedBytes())
         logger.warning(
             """

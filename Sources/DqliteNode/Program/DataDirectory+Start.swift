@@ -102,8 +102,27 @@ extension DataDirectory {
         let greeter = Greeter(greeted, cluster: cluster, logger: logger, failed: failed) { [weak self] in
             // Connections that are closing must not keep the directory locked.
             try self?.setCluster($0)
+        } retire: { [weak self] address in
+            guard let self else { return }
+            var refusal: DqliteNodeError = self.refusal(movedTo: address)
+            do { try self.setMoved(to: address) } catch {
+                refusal.message += "; do not start this node again, because it cannot record that: \(error)"
+            }
+            failed(refusal)
         }
         if let newest { greeter.update(newest) }
         return greeter
+    }
+
+    /// Returns the error of a node whose directory a move has left behind (rule 83).
+    func refusal(movedTo address: String) -> DqliteNodeError {
+        DqliteNodeError(
+            .identity,
+            """
+            \(self.path) is retired, because it is a copy from before its member has moved to \(address.printable); \
+            if this node should be the member, stop any other one with its ID, and start this one once with \
+            --restored; an only voter needs "dqlite recover" instead; see "A node gets another address" in \
+            docs/operations.md
+            """)
     }
 }

@@ -367,6 +367,10 @@ public final class DqliteNode: Service {
                 let identity =
                     try directory.identity()
                     ?? directory.setIdentity(nodeID: node.id, address: node.address)
+                let record: MoveRecord = try directory.moveRecord()
+                guard record.movedTo.isEmpty else { throw directory.refusal(movedTo: record.movedTo) }
+                node.moves = Moves(bytes: record.moves)
+                if identity.address != node.address { node.moves.add(random: .random(in: 0 ... .max)) }
                 let promise = Duration.microseconds(Int64(clamping: identity.promise))
                 var configuration = configuration
                 if founders != nil { configuration.start = .wait }
@@ -376,9 +380,10 @@ public final class DqliteNode: Service {
                     node, configuration, founders: founders, promise: promise, in: directory, surroundings,
                     metrics: metrics)
                 do {
-                    // A response to a leader contains the promise, so make it durable before the node responds.
+                    // Messages contain the promise and the moves, so make both durable before the node sends any.
                     try directory.setIdentity(
-                        nodeID: node.id, address: node.address, promise: max(promise, configuration.promise))
+                        nodeID: node.id, address: node.address, promise: max(promise, configuration.promise),
+                        moves: node.moves)
                     try member.begin()
                 } catch {
                     member.end()

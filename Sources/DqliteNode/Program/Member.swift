@@ -229,6 +229,8 @@ final class Member: Sendable {
 extension Member: PeerReceiver {
     func connected(_ node: PeerHello) { self.membership.learned(node) }
 
+    func dismissed(_ node: PeerHello) { self.membership.transport.forget(NodeID(node.serverID), at: node.address) }
+
     func received(_ message: PeerMessage, from node: NodeID) {
         if case .raft(let message) = message, !self.versions.supports(message, from: node) { return }
         self.driver.received(message, from: node)

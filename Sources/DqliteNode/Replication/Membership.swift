@@ -20,7 +20,8 @@ struct Membership: Sendable {
     /// Records the identity and the address that a node has reported.
     func learned(_ node: PeerHello) {
         self.transport.learned(
-            NodeID(node.serverID), address: node.address, directory: DirectoryID(rawValue: node.directoryID))
+            NodeID(node.serverID), address: node.address, directory: DirectoryID(rawValue: node.directoryID),
+            moves: Moves(bytes: node.moves))
     }
 
     /// Opens a connection to a member for a snapshot or a database. It begins with a ``Greeting``.

@@ -226,7 +226,7 @@ final class FakeCluster: Cluster {
         case .member(.add(let id, _)) where id == NodeID(self.id):
             completion(.failure(EngineError(RaftError.alreadyMember(id))))
         case .member(.add), .member(.raise): completion(.success(()))
-        case .member(.assign(let id, _)), .member(.move(let id, _)), .member(.remove(let id)),
+        case .member(.assign(let id, _)), .member(.move(let id, _, _, _)), .member(.remove(let id)),
             .member(.place(let id, _, _)), .member(.replace(let id, _)):
             completion(.failure(EngineError(RaftError.unknownServer(id))))
         case .transfer(let target): completion(.failure(EngineError(RaftError.invalidTransferTarget(target))))

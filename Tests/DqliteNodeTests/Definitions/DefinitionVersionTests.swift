@@ -311,7 +311,7 @@ import Testing
                 try await cluster.restart(1, version: 1) {
                     ($0.newestVersion, $0.consensus.upgradeDelay) = (.newest, .zero)
                 }
-                while try await cluster.status().version != 5 { try await Task.sleep(for: .milliseconds(20)) }
+                while try await cluster.status().version != 6 { try await Task.sleep(for: .milliseconds(20)) }
                 try await cluster.withClient { client in
                     try await client.execute("CREATE TABLE other (a)")
                     try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }

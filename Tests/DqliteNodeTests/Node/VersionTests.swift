@@ -82,8 +82,8 @@ private final class MixedCluster {
 @Suite(.exclusive, .timeLimit(.minutes(3)))
 struct VersionTests {
     @Test func newClustersHaveNewestVersion() async throws {
-        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [5]) }
-        try await withNode { #expect($0.node.status?.version == 5) }
+        try await MixedCluster.with([.newest, .newest, .newest]) { #expect($0.versions == [6]) }
+        try await withNode { #expect($0.node.status?.version == 6) }
     }
 
     @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
@@ -99,8 +99,8 @@ struct VersionTests {
             #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
             #expect(cluster.versions == [2])
             try await cluster.start(1, as: .newest)
-            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 5.\n", 0)) }
-            try await cluster.wait { cluster.versions == [5] }
+            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 6.\n", 0)) }
+            try await cluster.wait { cluster.versions == [6] }
 
             try await cluster.start(1, as: .oldest, wiped: true)
             try await cluster.wait { cluster.hasLogged("the other node supports only 2; upgrade that node") }
@@ -116,7 +116,7 @@ struct VersionTests {
                 try await cluster.start(index, as: .newest)
                 try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
             }
-            try await cluster.wait { cluster.versions == [5] }
+            try await cluster.wait { cluster.versions == [6] }
             #expect(cluster.hasLogged("The cluster has a newer version"))
         }
     }
@@ -129,7 +129,7 @@ struct VersionTests {
         let members = [0, 1, 2, 3].map {
             VersionedMember(serverID: UInt64($0 + 1), address: "\($0):1", role: .voter, flags: $0)
         }
-        let described = VersionedConfiguration(version: 5, clusterCreated: 5, clusterNumber: 6, members: members)
+        let described = VersionedConfiguration(version: 6, clusterCreated: 5, clusterNumber: 6, members: members)
         #expect(configuration.encoded() == (try? described.dqliteBytes()))
     }
 
@@ -145,7 +145,7 @@ struct VersionTests {
             (.command, [1, 9, 0, 0, 0, 0, 0, 0]), (.command, try CheckpointCommand(name: "a").dqliteBytes()),
             (.command, try partial.dqliteBytes()), (.command, try misnamed.dqliteBytes()),
             (.command, try frames.dqliteBytes() + [UInt8](repeating: 0, count: 8)),
-            (.configuration, [6] + Configuration().encoded().dropFirst()),
+            (.configuration, [7] + Configuration().encoded().dropFirst()),
         ]
         let known = try frames.dqliteBytes()
         let recorded = RecordedLog()
@@ -182,7 +182,7 @@ struct VersionTests {
                 files = []
                 let log = try Log(directory: path + "/log")
                 defer { log.close() }
-                try log.save(StoredConfiguration(index: LogIndex(1), data: [6, 0, 0, 0, 0, 0, 0, 0]))
+                try log.save(StoredConfiguration(index: LogIndex(1), data: [7, 0, 0, 0, 0, 0, 0, 0]))
             } else if name == "installing/record" {
                 try FileManager.default.createDirectory(
                     atPath: path + "/installing", withIntermediateDirectories: false)
@@ -205,6 +205,6 @@ struct VersionTests {
 
     @Test func programPrintsVersions() async throws {
         let text = try await Tool.run(["--version"]).output
-        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 5\nSQLite 3\.\d+\.\d+\n/) != nil)
+        #expect(text.wholeMatch(of: /dqlite \d+\.\d+\.\d+\S*\nformats 1 to 6\nSQLite 3\.\d+\.\d+\n/) != nil)
     }
 }

@@ -50,7 +50,12 @@ import Testing
         /// The connections in the order in which they were opened.
         var connections: [EmbeddedChannel] { self.channels.value }
 
+        private var configured = ""
+        /// The places that differ from the configured one.
+        var moved: [PeerTransport.Place] { self.transport.places.filter { $0.address != self.configured } }
+
         func update(address: String) {
+            self.configured = address
             let server = Configuration.Server(
                 id: NodeID(2), address: address, role: .voter, directory: DirectoryID(rawValue: 102))
             self.transport.update(Configuration(servers: [server]))
@@ -177,7 +182,7 @@ import Testing
         // While a node accepts connections at the configured address, the other address is not used.
         dialing.send(Self.preVote)
         try dialing.respond()
-        #expect(dialing.transport.moved.isEmpty)
+        #expect(dialing.moved.isEmpty)
         #expect(dialing.transport.address(of: NodeID(2)) == "127.0.0.1:19020")
         dialing.disconnect("127.0.0.1:19020")
         dialing.connections[0].close(promise: nil)
@@ -185,14 +190,14 @@ import Testing
         dialing.send(Self.preVote)
         #expect(dialing.connections.count == 2)
         try dialing.respond()
-        #expect(dialing.transport.moved.map(\.address) == ["127.0.0.1:19021"])
+        #expect(dialing.moved.map(\.address) == ["127.0.0.1:19021"])
         #expect(dialing.transport.address(of: NodeID(2)) == "127.0.0.1:19021")
         // An older configuration does not close the connection.
         dialing.update(address: "127.0.0.1:19019")
         #expect(dialing.connections[1].isActive)
         dialing.update(address: "127.0.0.1:19021")
         #expect(dialing.connections[1].isActive)
-        #expect(dialing.transport.moved.isEmpty)
+        #expect(dialing.moved.isEmpty)
     }
 
     @Test("a node whose configured address belongs to another node is reached at the address that it has reported")
@@ -204,7 +209,7 @@ import Testing
         #expect(dialing.connections.count == 2)
         try dialing.respond()
         #expect(dialing.connections[1].isActive)
-        #expect(dialing.transport.moved.map(\.address) == ["127.0.0.1:19021"])
+        #expect(dialing.moved.map(\.address) == ["127.0.0.1:19021"])
     }
 
     /// Another node can have the ID of a member by mistake, or because it replaces the member.
@@ -215,7 +220,7 @@ import Testing
         dialing.disconnect("127.0.0.1:19020")
         dialing.send(Self.preVote)
         try dialing.respond()
-        #expect(dialing.transport.moved.map(\.address) == ["127.0.0.1:19021"])
+        #expect(dialing.moved.map(\.address) == ["127.0.0.1:19021"])
         // The other node is reached only if no node accepts connections at the addresses of the member.
         dialing.disconnect("127.0.0.1:19021")
         dialing.connections[0].close(promise: nil)
@@ -223,7 +228,7 @@ import Testing
         dialing.send(Self.preVote)
         try dialing.respond()
         #expect(dialing.transport.address(of: NodeID(2)) == "127.0.0.1:19666")
-        #expect(dialing.transport.moved.map(\.directory) == [DirectoryID(rawValue: 666)])
+        #expect(dialing.moved.map(\.directory) == [DirectoryID(rawValue: 666)])
     }
 
     @Test("a heartbeat that overtakes waiting entries does not refer to any entry")

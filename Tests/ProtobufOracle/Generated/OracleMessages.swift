@@ -394,4 +394,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("LeaderSetting", Dqlite_LeaderSetting.self) {
         UnsafeMutableRawPointer(dqlite__leader_setting__unpack(nil, $0, $1))
     },
+    OracleMessage("MoveRecord", Dqlite_MoveRecord.self) {
+        UnsafeMutableRawPointer(dqlite__move_record__unpack(nil, $0, $1))
+    },
 ]

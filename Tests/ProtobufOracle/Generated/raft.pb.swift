@@ -296,6 +296,10 @@ public nonisolated struct Dqlite_PeerHello: Sendable {
 
   public var clusterVersion: UInt64 = 0
 
+  public var moves: Data = Data()
+
+  public var movedTo: String = String()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -990,7 +994,7 @@ nonisolated extension Dqlite_ReadIndexResult: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PeerHello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{3}expected_id\0\u{3}cluster_created\0\u{3}cluster_number\0\u{3}directory_id\0\u{3}list_checksum\0\u{1}nonce\0\u{1}address\0\u{3}newest_version\0\u{3}cluster_version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{3}expected_id\0\u{3}cluster_created\0\u{3}cluster_number\0\u{3}directory_id\0\u{3}list_checksum\0\u{1}nonce\0\u{1}address\0\u{3}newest_version\0\u{3}cluster_version\0\u{1}moves\0\u{3}moved_to\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1008,6 +1012,8 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 8: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 9: try { try decoder.decodeSingularUInt64Field(value: &self.newestVersion) }()
       case 10: try { try decoder.decodeSingularUInt64Field(value: &self.clusterVersion) }()
+      case 11: try { try decoder.decodeSingularBytesField(value: &self.moves) }()
+      case 12: try { try decoder.decodeSingularStringField(value: &self.movedTo) }()
       default: break
       }
     }
@@ -1044,6 +1050,12 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.clusterVersion != 0 {
       try visitor.visitSingularUInt64Field(value: self.clusterVersion, fieldNumber: 10)
     }
+    if !self.moves.isEmpty {
+      try visitor.visitSingularBytesField(value: self.moves, fieldNumber: 11)
+    }
+    if !self.movedTo.isEmpty {
+      try visitor.visitSingularStringField(value: self.movedTo, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1058,6 +1070,8 @@ nonisolated extension Dqlite_PeerHello: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.address != rhs.address {return false}
     if lhs.newestVersion != rhs.newestVersion {return false}
     if lhs.clusterVersion != rhs.clusterVersion {return false}
+    if lhs.moves != rhs.moves {return false}
+    if lhs.movedTo != rhs.movedTo {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -290,11 +290,12 @@ struct  Dqlite__RoundMark
    * Bit 0 means that the sender's databases are damaged, but its log is intact. Bit 1 means that the sender knows that
    * its data directory has lost entries or votes. For AppendEntries, bit 2 means that the leader acts on these bits,
    * and bit 3 means that the damaged receiver may now replace its data. For AppendEntriesResult, bit 4 means that
-   * the sender cannot apply its next entry, and bit 5 that its log cannot allocate more space. Bits 16 to 39 are the
-   * space that its log has allocated, and bits 40 to 63 the space by which its databases can grow. Each is one more
-   * than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves the growth of an entry
-   * before it acknowledges the entry. The second size then excludes that growth, and includes what its log can free.
-   * For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that space.
+   * the sender cannot apply its next entry, or has many left to apply, and bit 5 that its log cannot allocate more
+   * space. Bits 16 to 39 are the space that its log has allocated, and bits 40 to 63 the space by which its databases
+   * can grow. Each is one more than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves
+   * the growth of an entry before it acknowledges the entry. The second size then excludes that growth, and includes
+   * what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that
+   * space.
    */
   uint64_t flags;
   /*
@@ -413,10 +414,19 @@ struct  Dqlite__PeerHello
    * The version of the sender's cluster, which the receiver must support. Zero means version 2.
    */
   uint64_t cluster_version;
+  /*
+   * The moves of the sender's data directory, as in MoveRecord.
+   */
+  ProtobufCBinaryData moves;
+  /*
+   * The address to which the receiver's member has moved without the receiver's data directory, or empty. Only a node
+   * that accepts a connection sets this, once the move is committed. The receiver then retires its directory.
+   */
+  char *moved_to;
 };
 #define DQLITE__PEER_HELLO__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__peer_hello__descriptor) \
-    , 0, 0, 0, 0, 0, 0, {0,NULL}, (char *)protobuf_c_empty_string, 0, 0 }
+    , 0, 0, 0, 0, 0, 0, {0,NULL}, (char *)protobuf_c_empty_string, 0, 0, {0,NULL}, (char *)protobuf_c_empty_string }
 
 
 /*
@@ -768,7 +778,9 @@ struct  Dqlite__VersionedMember
    */
   uint64_t directory_id;
   /*
-   * The sum of 1 if the member becomes a voter when it has caught up, and 2 if the cluster may change its role.
+   * The sum of 1 if the member becomes a voter when it has caught up, 2 if the cluster may change its role, and from
+   * version 6 on, 4 if its directory has moved. For each member with that flag, in their order, one word follows the
+   * padding of the configuration. It is the last recorded move: see MoveRecord.
    */
   uint32_t flags;
 };

@@ -27,6 +27,7 @@ typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
 typedef struct Dqlite__LogManifest Dqlite__LogManifest;
 typedef struct Dqlite__NodeIdentity Dqlite__NodeIdentity;
+typedef struct Dqlite__MoveRecord Dqlite__MoveRecord;
 typedef struct Dqlite__InstallationRecord Dqlite__InstallationRecord;
 typedef struct Dqlite__ReceivedDatabase Dqlite__ReceivedDatabase;
 
@@ -449,6 +450,28 @@ struct  Dqlite__NodeIdentity
 
 
 /*
+ * Follows the NodeIdentity in its file, unless both fields are empty. The checksum of that file covers it. Programs
+ * before version 6 ignore it.
+ */
+struct  Dqlite__MoveRecord
+{
+  ProtobufCMessage base;
+  /*
+   * One word for each of the last 64 starts at a new address, beginning with the oldest. Its upper 32 bits count these
+   * starts from 1, and the others are random.
+   */
+  ProtobufCBinaryData moves;
+  /*
+   * The address to which the member has moved without this directory, or empty. If it is set, no node starts here.
+   */
+  char *moved_to;
+};
+#define DQLITE__MOVE_RECORD__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__move_record__descriptor) \
+    , {0,NULL}, (char *)protobuf_c_empty_string }
+
+
+/*
  * Describes the databases that a node received from the leader because it needed entries that the leader had removed
  * from its log. Transactions changed the databases while the leader copied them. The record is stored in the same
  * directory as the copies. When all files are on disk, the node renames the directory. From then on, the copies replace
@@ -749,6 +772,25 @@ Dqlite__NodeIdentity *
 void   dqlite__node_identity__free_unpacked
                      (Dqlite__NodeIdentity *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__MoveRecord methods */
+void   dqlite__move_record__init
+                     (Dqlite__MoveRecord         *message);
+size_t dqlite__move_record__get_packed_size
+                     (const Dqlite__MoveRecord   *message);
+size_t dqlite__move_record__pack
+                     (const Dqlite__MoveRecord   *message,
+                      uint8_t             *out);
+size_t dqlite__move_record__pack_to_buffer
+                     (const Dqlite__MoveRecord   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__MoveRecord *
+       dqlite__move_record__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__move_record__free_unpacked
+                     (Dqlite__MoveRecord *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__InstallationRecord methods */
 void   dqlite__installation_record__init
                      (Dqlite__InstallationRecord         *message);
@@ -825,6 +867,9 @@ typedef void (*Dqlite__LogManifest_Closure)
 typedef void (*Dqlite__NodeIdentity_Closure)
                  (const Dqlite__NodeIdentity *message,
                   void *closure_data);
+typedef void (*Dqlite__MoveRecord_Closure)
+                 (const Dqlite__MoveRecord *message,
+                  void *closure_data);
 typedef void (*Dqlite__InstallationRecord_Closure)
                  (const Dqlite__InstallationRecord *message,
                   void *closure_data);
@@ -850,6 +895,7 @@ extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__log_manifest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_identity__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__move_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__installation_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__received_database__descriptor;
 

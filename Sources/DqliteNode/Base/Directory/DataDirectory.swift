@@ -1,9 +1,11 @@
 import DqliteEngine
 import DqliteFiles
+import DqliteFraming
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire
+import NIOCore
 import Synchronization
 
 /// The data directory of a node. An instance locks the directory until ``unlock()`` is called or the instance is
@@ -117,42 +119,67 @@ package final class DataDirectory: Sendable {
         }
     }
 
+    /// Returns the record that follows the identity, or an empty one if the directory has never been part of a move.
+    func moveRecord() throws(DqliteNodeError) -> MoveRecord {
+        guard let identity = try self.identity(), let bytes = try self.identityBytes() else { return MoveRecord() }
+        do {
+            let rest: ArraySlice<UInt8> = bytes.dropFirst(try identity.dqliteBytes().count)
+            return rest.isEmpty ? MoveRecord() : try ByteBuffer(bytes: rest).dqliteMessage()
+        } catch {
+            throw DqliteNodeError.damage(.dataDirectory, "\(self.identityPath) is damaged: \(error)")
+        }
+    }
+
     /// Durably records the node to which the directory belongs. Writes only if something changes, so that a node with a
     /// full disk can start. A new directory gets a random ID.
     ///
-    /// - Parameter promise: The longest time for which the node promises a leader not to vote for another node.
+    /// - Parameters:
+    ///   - promise: The longest time for which the node promises a leader not to vote for another node.
+    ///   - moves: The moves of the directory, or `nil` to keep them.
     /// - Returns: The new identity.
     @discardableResult
     func setIdentity(
-        nodeID: UInt64, address: String, promise: Duration = .zero
+        nodeID: UInt64, address: String, promise: Duration = .zero, moves: Moves? = nil
     ) throws(DqliteNodeError) -> NodeIdentity {
-        try self.changeIdentity { identity in
+        try self.changeIdentity { identity, record in
             identity.nodeID = nodeID
             identity.address = address
+            if let moves { record.moves = moves.bytes }
             identity.promise = UInt64(max(0, promise / .microseconds(1)))
         }
     }
 
     /// Durably records the cluster that the node has joined.
     func setCluster(_ cluster: ClusterID) throws(DqliteNodeError) {
-        try self.changeIdentity { ($0.clusterCreated, $0.clusterNumber) = (cluster.created, cluster.number) }
+        try self.changeIdentity { identity, _ in
+            (identity.clusterCreated, identity.clusterNumber) = (cluster.created, cluster.number)
+        }
     }
 
     /// Durably records whether the node is joining a cluster.
-    func setJoining(_ isJoining: Bool) throws(DqliteNodeError) { try self.changeIdentity { $0.joining = isJoining } }
+    func setJoining(_ isJoining: Bool) throws(DqliteNodeError) {
+        try self.changeIdentity { identity, _ in identity.joining = isJoining }
+    }
+
+    /// Durably records the address to which the member has moved without this directory. An empty one undoes that.
+    func setMoved(to address: String) throws(DqliteNodeError) { try self.changeIdentity { $1.movedTo = address } }
 
     @discardableResult
-    private func changeIdentity(_ change: (inout NodeIdentity) -> Void) throws(DqliteNodeError) -> NodeIdentity {
+    private func changeIdentity(
+        _ change: (inout NodeIdentity, inout MoveRecord) -> Void
+    ) throws(DqliteNodeError) -> NodeIdentity {
         try self.isLocked.withLock { (isLocked) throws(DqliteNodeError) -> NodeIdentity in
             guard isLocked else { throw DqliteNodeError(.stopped, "the node has stopped") }
             let current = try self.identity()
             if current == nil { try self.checkIsNew() }
             var identity = current ?? NodeIdentity(directoryID: UInt64.random(in: 1...UInt64.max))
-            change(&identity)
-            if identity == current { return identity }
+            let old: MoveRecord = try self.moveRecord()
+            var record: MoveRecord = old
+            change(&identity, &record)
+            if identity == current, record == old { return identity }
             let bytes: [UInt8]
             do throws(WireEncodingError) {
-                bytes = try identity.sealedBytes()
+                bytes = try identity.sealedBytes(followedBy: record == MoveRecord() ? [] : [record])
             } catch {
                 throw DqliteNodeError(.invalidConfiguration, "the address is invalid: \(error)")
             }

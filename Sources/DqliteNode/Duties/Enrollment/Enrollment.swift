@@ -60,6 +60,10 @@ struct Enrollment: Sendable {
                 // A change that fails is proposed again later.
                 self.member.driver.change(.member(change)) { _ in }
             }
+            if view.configuration.servers.contains(where: { $0.lastMove != nil }) {
+                let driver: RaftDriver = self.member.driver
+                self.member.greeter.confirm(try await blocking { driver.inspect { $0.raft.confirmedConfiguration } })
+            }
             if view.role != .leader, let own = view.configuration[self.member.id], own.address != self.member.address {
                 for seed in await self.seeds() where seed != self.member.address {
                     _ = try? await self.member.introduce(to: seed)

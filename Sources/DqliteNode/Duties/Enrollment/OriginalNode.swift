@@ -46,7 +46,10 @@ struct OriginalNode: Sendable {
             else {
                 return false
             }
-            if seat == address { throw await self.giveUp(original: address, isProven: isProven) }
+            // A leader that sends entries to this node records its move, even if the log does not show that yet.
+            if seat == address, member.driver.view.leader == nil {
+                throw await self.giveUp(original: address, isProven: isProven)
+            }
             member.greeter.noteCopy(at: address)
             return false
         }

@@ -75,6 +75,7 @@ extension DqliteNode {
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
                 try log.recover(identity, members: members)
+                try directory.setMoved(to: "")
                 try Files.remove(directory.copyMark)
                 try Files.syncDirectory(path)
             } catch {

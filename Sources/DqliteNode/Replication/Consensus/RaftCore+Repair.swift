@@ -28,7 +28,8 @@ extension RaftCore {
     mutating func tickRepair(now: MonotonicInstant) {
         self.transferIfDamaged(now: now)
         self.repair.ticks += 1
-        guard self.raft.leader == nil else { return }
+        // Only an election makes a node forget its leader.
+        guard self.raft.leader == nil || self.raft.leaderSilence > self.settings.electionTimeout else { return }
         let timeout = max(1, self.settings.raft.electionTicks)
         let isExcluded = self.raft.configuration.isVoter(self.raft.id) && !self.raft.hasValidVote
         if self.repair.ticks < timeout || (isExcluded && self.repair.ticks.isMultiple(of: timeout)) {

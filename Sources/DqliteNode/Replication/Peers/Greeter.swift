@@ -17,6 +17,7 @@ package final class Greeter: Sendable {
         var id: UInt64
         var address: String
         var directory: DirectoryID
+        package var moves: Moves = Moves()
         /// The secret of the cluster, or `nil` if none is configured.
         var secret: ClusterSecret?
         /// Whether the node needs a secret, because other machines can reach it.
@@ -60,10 +61,10 @@ package final class Greeter: Sendable {
         /// Whether this node has a configuration. While the node catches up, the configuration can belong to an earlier
         /// cluster.
         var isConfigured = false
-        /// Whether this node is the only member of its cluster.
-        var isAlone = false
-        /// The version in the newest configuration.
-        var version = ClusterVersion.oldest
+        /// The newest configuration.
+        var newest: Configuration = Configuration()
+        /// A committed configuration, while this node is current.
+        var confirmed: Configuration?
         /// The checksum of the node's current list of members, or zero if it has none.
         var listChecksum: UInt64
         /// When the last error about each address was logged.
@@ -79,6 +80,8 @@ package final class Greeter: Sendable {
     private let failed: @Sendable (DqliteNodeError) -> Void
     /// Durably records the cluster that this node joins.
     private let join: @Sendable (ClusterID) throws -> Void
+    /// Durably records that the member has moved to an address without this node's directory, and ends the node.
+    private let retire: @Sendable (String) -> Void
     private let state: Mutex<State>
 
     private static let timeout = TimeAmount.seconds(2)
@@ -90,13 +93,15 @@ package final class Greeter: Sendable {
     package init(
         _ node: Node, cluster: ClusterID? = nil, logger: Logger,
         failed: @escaping @Sendable (DqliteNodeError) -> Void = { _ in },
-        join: @escaping @Sendable (ClusterID) throws -> Void = { _ in }
+        join: @escaping @Sendable (ClusterID) throws -> Void = { _ in },
+        retire: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.node = node
         self.keys = node.secret.map { PeerKeys($0) }
         self.logger = logger
         self.failed = failed
         self.join = join
+        self.retire = retire
         self.state = Mutex(State(cluster: cluster, isConfigured: cluster != nil, listChecksum: node.listChecksum))
     }
 
@@ -115,8 +120,31 @@ package final class Greeter: Sendable {
         self.state.withLock { state in
             if state.cluster == nil { state.cluster = cluster }
             state.isConfigured = true
-            state.version = configuration.version
-            state.isAlone = configuration.servers.map(\.id.rawValue) == [self.node.id]
+            state.newest = configuration
+            state.confirmed = nil
+        }
+    }
+
+    /// Sets the configuration by which this node retires the directories that moves have left behind.
+    package func confirm(_ configuration: Configuration?) { self.state.withLock { $0.confirmed = configuration } }
+
+    /// Decides about a message if a move has left its sender or this node behind (rule 83).
+    ///
+    /// A node that has restarted does not know whether its newest configuration is committed. If it is, the old
+    /// directory must be in no majority. If it is not, that directory can be the leader that removes the entry. So only
+    /// its votes and acknowledgments are refused.
+    ///
+    /// - Returns: `false` if the node must ignore the message.
+    /// - Throws: The reason to close the connection, so that the sender greets again.
+    func accepts(_ message: PeerMessage, from other: PeerHello) throws(PeerError) -> Bool {
+        let (newest, confirmed) = self.state.withLock { ($0.newest, $0.confirmed) }
+        switch message {
+        case .raft(.requestVoteResult), .raft(.appendEntriesResult):
+            if let address = newest.successor(of: other) { throw .leftBehind(movedTo: address) }
+            return newest[NodeID(self.node.id)]?.hasLeft(self.node.directory, with: self.node.moves) != true
+        default:
+            if let address = confirmed?.successor(of: other) { throw .leftBehind(movedTo: address) }
+            return true
         }
     }
 
@@ -164,8 +192,11 @@ package final class Greeter: Sendable {
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
         hello.newestVersion = UInt64(self.node.version.rawValue)
-        hello.clusterVersion = UInt64(self.state.withLock { $0.version.rawValue })
-        return try Greeting(side, hello, keys: self.keys)
+        hello.clusterVersion = UInt64(self.state.withLock { $0.newest.version.rawValue })
+        hello.moves = self.node.moves.bytes
+        var greeting = try Greeting(side, hello, keys: self.keys)
+        greeting.confirmed = self.state.withLock { $0.confirmed }
+        return greeting
     }
 
     /// Admits a node that has proved that it knows the secret, or throws the reason for rejecting it. If this node has
@@ -206,9 +237,14 @@ package final class Greeter: Sendable {
                     self.failed(DqliteNodeError(.engine, error))
                 }
             }
-            return (state.cluster ?? theirs, state.isAlone, state.isConfigured, state.listChecksum)
+            let isAlone: Bool = state.newest.servers.map(\.id.rawValue) == [self.node.id]
+            return (state.cluster ?? theirs, isAlone, state.isConfigured, state.listChecksum)
         }
-        guard theirs != own else { return }
+        guard theirs != own else {
+            if !other.movedTo.isEmpty { self.retire(other.movedTo) }
+            guard let address = self.state.withLock({ $0.confirmed })?.successor(of: other) else { return }
+            throw .leftBehind(movedTo: address)
+        }
         if !isConfigured, theirs.isRecovered(from: own) { throw .recovered }
         if expectsThisNode, isAlone, theirs.created < own.created {
             let reason =
@@ -234,7 +270,7 @@ package final class Greeter: Sendable {
     /// Throws if one of the nodes does not support the version of the cluster in which both are, or that one of them
     /// is joining.
     private func checkVersions(with other: PeerHello) throws(PeerError) {
-        let (cluster, required) = self.state.withLock { ($0.cluster, $0.version) }
+        let (cluster, required) = self.state.withLock { ($0.cluster, $0.newest.version) }
         guard cluster == nil || other.cluster == nil || cluster == other.cluster else { return }
         if other.supported < required { throw .olderNode(supported: other.supported, required: required) }
         if self.node.version < other.required {

@@ -28,8 +28,10 @@ struct Greeting: Sendable {
     /// The key of the proof that the accepting side has sent, until it has received a valid response.
     private var offeredKey: [UInt8]?
     /// The frame with this node's PeerHello. The connecting side sends it before it receives anything.
-    let hello: ByteBuffer
-    private let directoryID: UInt64
+    private(set) var hello: ByteBuffer
+    private var own: PeerHello
+    /// The configuration by which the accepting side tells the other one that a move has left it behind.
+    var confirmed: Configuration?
     /// The PeerHello of the other node. Do not trust it before ``receive(_:reply:)`` has returned `true`.
     private(set) var other: PeerHello?
     private var otherFrame = ByteBuffer()
@@ -37,7 +39,7 @@ struct Greeting: Sendable {
     init(_ side: Side, _ hello: PeerHello, keys: PeerKeys?) throws(WireEncodingError) {
         self.side = side
         self.keys = keys
-        self.directoryID = hello.directoryID
+        self.own = hello
         self.hello = try Self.frame(hello)
     }
 
@@ -55,6 +57,10 @@ struct Greeting: Sendable {
             self.other = hello
             self.otherFrame = frame
             if self.side == .accepting {
+                if let address = self.confirmed?.successor(of: hello) {
+                    self.own.movedTo = address
+                    self.hello = try Self.frame(self.own)
+                }
                 self.offeredKey = self.keys?.key(for: hello.serverID)
                 reply.writeImmutableBuffer(self.hello)
                 var proofs = self.proof(of: .accepting, key: self.offeredKey)
@@ -72,7 +78,7 @@ struct Greeting: Sendable {
             parts.contains { Self.areEqual($0, self.proof(of: self.side.other, key: key)) }
         }
         guard self.keys == nil ? proof.proof.isEmpty : key != nil else {
-            if let other, other.directoryID == self.directoryID { throw PeerError.copyWithOtherSecret(other) }
+            if let other, other.directoryID == self.own.directoryID { throw PeerError.copyWithOtherSecret(other) }
             throw PeerError.secret
         }
         if let key, key != self.keys?.secret.previous, let other { self.keys?.confirm(key, for: other.serverID) }
@@ -128,6 +134,19 @@ extension PeerHello {
     var required: ClusterVersion { max(.oldest, ClusterVersion(rawValue: UInt8(clamping: self.clusterVersion))) }
 }
 
+extension Configuration {
+    /// Returns the address to which a member has moved, if that has left a node behind (rule 83).
+    func successor(of node: PeerHello) -> String? {
+        #if PlantedDefects
+            if PlantedDefect.current == .ignoresMoves { return nil }
+        #endif
+        guard let server = self[NodeID(node.serverID)], server.lastMove != nil, self.cluster == node.cluster,
+            server.hasLeft(DirectoryID(rawValue: node.directoryID), with: Moves(bytes: node.moves))
+        else { return nil }
+        return server.address
+    }
+}
+
 /// The reason why this node does not exchange messages with another node.
 enum PeerError: Error, Equatable, CustomStringConvertible {
     /// The node at the address has this ID instead of the expected one.
@@ -144,6 +163,8 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     case copy(String)
     /// The other node claims the same data directory, but has not proved it.
     case copyWithOtherSecret(PeerHello)
+    /// The other node has the directory that its member has left behind when it moved to this address.
+    case leftBehind(movedTo: String)
     /// The secrets of the nodes differ, or only one of them has a secret.
     case secret
     /// Other machines can reach this node, but it has no secret.
@@ -165,7 +186,7 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
     /// Whether the expected node is certainly not the one that has responded.
     var isOtherNode: Bool {
         switch self {
-        case .reached, .secret, .otherCluster: true
+        case .reached, .secret, .otherCluster, .leftBehind: true
         default: false
         }
     }
@@ -177,6 +198,9 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
             "a node with the same data directory has run at \(address.printable), so one of the two is a copy; "
                 + #"stop the copy, and see "Clone a cluster" in docs/operations.md"#
         case .copyWithOtherSecret(let other): Self.copy(other.address).description
+        case .leftBehind(let address):
+            "the other node has the old data directory of a member that has moved to \(address.printable), so it has "
+                + "no vote; stop it"
         case .reached(let id):
             "node \(id) is at the address of another member; start that member with its data, so that it reports "
                 + "its new address"

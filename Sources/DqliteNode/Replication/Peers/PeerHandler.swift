@@ -12,6 +12,8 @@ package protocol PeerReceiver: Sendable {
     var greeter: Greeter { get }
     /// Called when a node has reported its identity and its address.
     func connected(_ node: PeerHello)
+    /// Called when a node has turned out to have the directory that a move has left behind.
+    func dismissed(_ node: PeerHello)
     func received(_ message: PeerMessage, from node: NodeID)
     /// Returns the handler for a snapshot that a node wants to send.
     func snapshotReceiver(from node: NodeID) -> any ChannelHandler
@@ -22,6 +24,7 @@ package protocol PeerReceiver: Sendable {
 }
 
 extension PeerReceiver {
+    package func dismissed(_ node: PeerHello) {}
     package func databaseSender(to node: NodeID) -> (any ChannelHandler)? { nil }
 }
 
@@ -78,7 +81,7 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         self.received.receive(self.unwrapInboundIn(data))
         do {
             if self.sender == nil { try self.greet(context: context) }
-            guard let sender = self.sender else { return }
+            guard let sender = self.sender, let hello = self.greeting?.other else { return }
             // A node without a configuration can move to a recovered cluster. After that, it must not receive messages
             // of the old one.
             guard self.cluster == self.receiver.greeter.cluster else { return context.close(promise: nil) }
@@ -91,14 +94,19 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
                     return self.handOver(to: self.receiver.databaseSender(to: sender), context: context)
                 }
                 guard let message = try self.nextMessage() else { break }
-                self.receiver.received(message, from: sender)
+                if try self.receiver.greeter.accepts(message, from: hello) {
+                    self.receiver.received(message, from: sender)
+                }
                 isWhole = true
             }
             // Report a partial message only if it has a type that only a leader sends. Other messages can come from any
             // node, and must not delay the next election.
             if !isWhole, RaftCodec.beginsEntries(self.received) { self.receiver.contact(from: sender) }
         } catch {
-            if let sender = self.sender {
+            if case .leftBehind? = error as? PeerError, let hello = self.greeting?.other {
+                self.receiver.dismissed(hello)
+                self.receiver.greeter.log(error, about: hello.address)
+            } else if let sender = self.sender {
                 self.logger.warning(
                     "Connection from another node closed: protocol violation",
                     metadata: ["error": "\(error)", "dqlite.node": "\(sender)"])

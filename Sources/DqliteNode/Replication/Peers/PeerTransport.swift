@@ -9,6 +9,7 @@ package final class PeerTransport: RaftTransport {
     private struct Report {
         var address: String
         var directory: DirectoryID?
+        var moves: Moves = Moves()
     }
 
     private struct State {
@@ -42,12 +43,15 @@ package final class PeerTransport: RaftTransport {
         /// Returns `true` if a report comes from the data directory to which a member is bound, or if the node is not
         /// bound to one.
         private func isOwn(_ report: Report, of node: NodeID) -> Bool {
-            self.members[node]?.directory.map { $0 == report.directory } ?? true
+            self.members[node]?.owns(report.directory, with: report.moves) ?? true
         }
 
         mutating func report(_ node: NodeID, _ report: Report) {
             let isOwn = self.isOwn(report, of: node)
-            let kept = isOwn ? nil : self.reports[node]?.first { self.isOwn($0, of: node) }
+            // A node that has missed a move must not forget the new address when the old directory greets it.
+            let kept = self.reports[node]?.first {
+                self.isOwn($0, of: node) && (!isOwn || $0.moves.last.map(report.moves.lacks) == true)
+            }
             self.reports[node] = [kept, report].compactMap(\.self)
         }
 
@@ -106,11 +110,19 @@ package final class PeerTransport: RaftTransport {
     }
 
     /// Remembers the address that a node has reported.
-    package func learned(_ node: NodeID, address: String, directory: DirectoryID) {
+    package func learned(_ node: NodeID, address: String, directory: DirectoryID, moves: Moves = Moves()) {
         guard !address.isEmpty else { return }
         self.state.withLock { state in
-            state.report(node, Report(address: address, directory: directory))
+            state.report(node, Report(address: address, directory: directory, moves: moves))
             state.forgetNonmembers(except: [node])
+            state.links[node]?.update(addresses: state.addresses(of: node))
+        }
+    }
+
+    /// Forgets a reported address, so that the link to the node tries the others again.
+    package func forget(_ node: NodeID, at address: String) {
+        self.state.withLock { state in
+            state.reports[node]?.removeAll { $0.address == address }
             state.links[node]?.update(addresses: state.addresses(of: node))
         }
     }
@@ -119,15 +131,13 @@ package final class PeerTransport: RaftTransport {
     /// empty array, and reports the address of this node to the other members if the configuration contains an old one.
     package func keepAddresses(in configuration: Configuration, isLeader: Bool) -> [ConfigurationChange] {
         let node = self.greeter.node
-        let own = (member: NodeID(node.id), address: node.address, directory: Optional(node.directory))
+        let own: Place = (NodeID(node.id), node.address, node.directory, node.moves)
         if isLeader {
-            return (self.moved + [own]).compactMap { id, address, directory in
-                // A node with a member's ID but another data directory must not change the member's address.
-                guard let member = configuration[id], member.address != address,
-                    member.directory == nil || member.directory == directory
-                else { return nil }
-                return .move(id, address: address)
+            // A member can have a move to record at its configured address too, for example after an upgrade.
+            let changes: [ConfigurationChange] = (self.places + [own]).map {
+                .move($0.member, address: $0.address, $0.directory, $0.moves)
             }
+            return changes.filter { (try? configuration.applying($0)) ?? configuration != configuration }
         }
         guard let member = configuration[own.member], member.address != own.address else { return [] }
         // The greeting contains the address.
@@ -135,15 +145,16 @@ package final class PeerTransport: RaftTransport {
         return []
     }
 
-    /// The members that have accepted a connection at another address than the configured one, each with its new
-    /// address and its data directory. They are sorted by ID.
-    var moved: [(member: NodeID, address: String, directory: DirectoryID?)] {
+    typealias Place = (member: NodeID, address: String, directory: DirectoryID?, moves: Moves)
+
+    /// Where the members have last accepted a connection, and what they have reported from there, sorted by ID.
+    var places: [Place] {
         self.state.withLock { state in
-            state.members.sorted { $0.key.rawValue < $1.key.rawValue }.compactMap { node, member in
-                guard let reached = state.reached[node], reached != member.address,
-                    let report = state.reports[node]?.first(where: { $0.address == reached })
-                else { return nil }
-                return (node, reached, report.directory)
+            state.members.keys.sorted().compactMap { node -> Place? in
+                guard let report = state.reports[node]?.last(where: { $0.address == state.reached[node] }) else {
+                    return nil
+                }
+                return (node, report.address, report.directory, report.moves)
             }
         }
     }

@@ -25,6 +25,11 @@ public struct PeerHello: Hashable, Sendable {
     public var newestVersion: UInt64 = 0
     /// The version of the sender's cluster, which the receiver must support. Zero means version 2.
     public var clusterVersion: UInt64 = 0
+    /// The moves of the sender's data directory, as in MoveRecord.
+    @usableFromInline package var moves: [UInt8] = []
+    /// The address to which the receiver's member has moved without the receiver's data directory, or empty. Only a
+    /// node that accepts a connection sets this, once the move is committed. The receiver then retires its directory.
+    @usableFromInline package var movedTo: String = ""
 
     @inlinable
     public init(
@@ -59,9 +64,11 @@ extension PeerHello: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        var size = 88
+        var size = 96
         size &+= roundedUpToWord(self.nonce.count)
         size &+= try dqliteTextSize(self.address, field: "PeerHello.address")
+        size &+= roundedUpToWord(self.moves.count)
+        size &+= try dqliteTextSize(self.movedTo, field: "PeerHello.movedTo")
         return size
     }
 
@@ -79,6 +86,8 @@ extension PeerHello: DqliteMessage {
         writer.text(self.address)
         writer.word(self.newestVersion)
         writer.word(self.clusterVersion)
+        self.moves.withUnsafeBytes { writer.blob($0) }
+        writer.text(self.movedTo)
         writer.closeLength(header)
     }
 
@@ -97,6 +106,8 @@ extension PeerHello: DqliteMessage {
         self.address = try header.text()
         self.newestVersion = header.isAtEnd ? 0 : try header.word()
         self.clusterVersion = header.isAtEnd ? 0 : try header.word()
+        self.moves = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
+        self.movedTo = header.isAtEnd ? "" : try header.text()
     }
 }
 
@@ -116,6 +127,8 @@ extension PeerHello: ProtobufMessage {
         if !self.address.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.address.utf8.count) }
         if self.newestVersion != 0 { size &+= 1 &+ varintSize(self.newestVersion) }
         if self.clusterVersion != 0 { size &+= 1 &+ varintSize(self.clusterVersion) }
+        if !self.moves.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.moves.count) }
+        if !self.movedTo.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.movedTo.utf8.count) }
         return size
     }
 
@@ -131,6 +144,8 @@ extension PeerHello: ProtobufMessage {
         if !self.address.isEmpty { writer.string(self.address, key: ProtobufKey.address) }
         if self.newestVersion != 0 { writer.varint(self.newestVersion, key: ProtobufKey.newestVersion) }
         if self.clusterVersion != 0 { writer.varint(self.clusterVersion, key: ProtobufKey.clusterVersion) }
+        if !self.moves.isEmpty { writer.bytes(self.moves, key: ProtobufKey.moves) }
+        if !self.movedTo.isEmpty { writer.string(self.movedTo, key: ProtobufKey.movedTo) }
     }
 
     @inlinable
@@ -148,6 +163,8 @@ extension PeerHello: ProtobufMessage {
             case ProtobufKey.address: self.address = try reader.string()
             case ProtobufKey.newestVersion: self.newestVersion = try reader.varint()
             case ProtobufKey.clusterVersion: self.clusterVersion = try reader.varint()
+            case ProtobufKey.moves: self.moves = [UInt8](try reader.bytes())
+            case ProtobufKey.movedTo: self.movedTo = try reader.string()
             default: try reader.skip(key)
             }
         }
@@ -167,5 +184,7 @@ extension PeerHello {
         @inlinable public static var address: UInt32 { 66 }
         @inlinable public static var newestVersion: UInt32 { 72 }
         @inlinable public static var clusterVersion: UInt32 { 80 }
+        @inlinable public static var moves: UInt32 { 90 }
+        @inlinable public static var movedTo: UInt32 { 98 }
     }
 }

@@ -21,11 +21,12 @@ public struct RoundMark: Hashable, Sendable {
     /// Bit 0 means that the sender's databases are damaged, but its log is intact. Bit 1 means that the sender knows
     /// that its data directory has lost entries or votes. For AppendEntries, bit 2 means that the leader acts on these
     /// bits, and bit 3 means that the damaged receiver may now replace its data. For AppendEntriesResult, bit 4 means
-    /// that the sender cannot apply its next entry, and bit 5 that its log cannot allocate more space. Bits 16 to 39
-    /// are the space that its log has allocated, and bits 40 to 63 the space by which its databases can grow. Each is
-    /// one more than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves the growth of an
-    /// entry before it acknowledges the entry. The second size then excludes that growth, and includes what its log can
-    /// free. For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that space.
+    /// that the sender cannot apply its next entry, or has many left to apply, and bit 5 that its log cannot allocate
+    /// more space. Bits 16 to 39 are the space that its log has allocated, and bits 40 to 63 the space by which its
+    /// databases can grow. Each is one more than the size in KiB, or zero if it is not known. Bit 6 means that the
+    /// sender reserves the growth of an entry before it acknowledges the entry. The second size then excludes that
+    /// growth, and includes what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting
+    /// entries without that space.
     public var flags: UInt64 = 0
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the

@@ -12,7 +12,9 @@ public struct VersionedMember: Hashable, Sendable {
     public var role: RaftRole
     /// Random number that identifies the member's data directory, as in ClusterMember.
     public var directoryID: UInt64
-    /// The sum of 1 if the member becomes a voter when it has caught up, and 2 if the cluster may change its role.
+    /// The sum of 1 if the member becomes a voter when it has caught up, 2 if the cluster may change its role, and from
+    /// version 6 on, 4 if its directory has moved. For each member with that flag, in their order, one word follows the
+    /// padding of the configuration. It is the last recorded move: see MoveRecord.
     public var flags: UInt32
 
     @inlinable

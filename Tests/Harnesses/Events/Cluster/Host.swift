@@ -21,6 +21,7 @@ final class Host {
     private(set) var identity: DirectoryID
     /// The address at which other nodes reach this machine.
     private(set) var address: String
+    private(set) var moves = Moves()
     /// The state of the log when the last process ended, or before the disks lost data.
     private(set) var promisedLog = PromisedLog()
     /// Whether files on the disks were damaged, so that the node may raise an alarm.
@@ -91,7 +92,10 @@ final class Host {
     }
 
     /// Gives the machine a new address.
-    func move(_ number: UInt64) { self.address = "node-\(self.id)-\(number)" }
+    func move(_ number: UInt64) {
+        self.address = "node-\(self.id)-\(number)"
+        self.moves.add(random: UInt32(truncatingIfNeeded: number))
+    }
 
     /// Records that the database file may have pages of entries up to an index, although the log does not have them.
     func installs(through index: LogIndex) { self.snapshotThrough = max(self.snapshotThrough, index) }

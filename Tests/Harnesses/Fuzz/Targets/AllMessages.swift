@@ -134,4 +134,5 @@ public let allMessages: [any WireMessage.Type] = [
     OptimisticBatchRequest.self,
     CheckedRead.self,
     LeaderSetting.self,
+    MoveRecord.self,
 ]

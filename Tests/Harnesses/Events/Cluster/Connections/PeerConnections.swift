@@ -42,11 +42,13 @@ final class PeerConnections: @unchecked Sendable {
         self.host = node.host
         let (cluster, id) = (node.cluster, node.id)
         self.logger = TraceLog.logger(of: id, in: cluster)
+        var own = Greeter.Node(
+            id: id.rawValue, address: node.host.address, directory: node.host.identity, secret: cluster.secret)
+        own.moves = node.host.moves
         self.greeter = Greeter(
-            Greeter.Node(
-                id: id.rawValue, address: node.host.address, directory: node.host.identity, secret: cluster.secret),
-            logger: self.logger,
-            failed: { [unowned cluster] reason in cluster.checks.report("node \(id) must stop: \(reason)") })
+            own, logger: self.logger,
+            failed: { [unowned cluster] reason in cluster.checks.report("node \(id) must stop: \(reason)") },
+            retire: { [unowned cluster] _ in cluster.checks.report("the only directory of node \(id) is retired") })
         var limits = DqliteNodeConfiguration.Limits()
         limits.connections = 16
         self.accepted = Connections(limits: limits)
@@ -117,6 +119,7 @@ final class PeerConnections: @unchecked Sendable {
         for change in self.transport.keepAddresses(in: raft.configuration, isLeader: raft.role == .leader) {
             self.node.driver.append(.change(.member(change)) { _ in })
         }
+        self.greeter.confirm(raft.confirmedConfiguration)
         self.hasWork = true
         self.node.after(.seconds(1)) { self.keepAddresses() }
     }
@@ -225,9 +228,11 @@ extension PeerConnections: PeerReceiver {
             self.cluster.checks.report("node \(self.host.id) accepted a connection whose greeting was forged")
         }
         self.transport.learned(
-            NodeID(other.serverID), address: other.address, directory: DirectoryID(rawValue: other.directoryID))
+            NodeID(other.serverID), address: other.address, directory: DirectoryID(rawValue: other.directoryID),
+            moves: Moves(bytes: other.moves))
     }
 
+    func dismissed(_ other: PeerHello) { self.transport.forget(NodeID(other.serverID), at: other.address) }
     func received(_ message: PeerMessage, from sender: NodeID) { self.node.driver.received(message, from: sender) }
     func contact(from sender: NodeID) { self.node.driver.append(.contact(sender)) }
 

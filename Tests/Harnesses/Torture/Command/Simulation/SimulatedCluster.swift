@@ -15,6 +15,7 @@ actor SimulatedCluster {
         /// The number of faults that keep it down.
         var holds = 0
         var starts = 0
+        var port = 9001
         var hasFullDisk = false
         /// Whether its disk has been full since the process started.
         var hadFullDisk = false
@@ -162,15 +163,17 @@ actor SimulatedCluster {
         var machine = self.machines[number]!
         let (file, disk) = (machine.disk.path + ".settings", machine.disk.path)
         let role = number == SimulationPlan.guests.lowerBound ? "standby" : "voter"
+        let address = "127.0.0.\(number):\(machine.port)"
+        let members: String = Self.founders.replacing(Self.address(number).description, with: address)
         let own =
-            ["ID=\(number)", "ADDRESS=\(Self.address(number))", "DATA=\(disk)/data"]
+            ["ID=\(number)", "ADDRESS=\(address)", "DATA=\(disk)/data"]
             + ["BACKUP_DIR=\(self.directory)/backups\(number)", "BACKUP_COUNT=1"]
             + [
                 "BACKUP_TO=\(self.backupSite)/backup",
                 "BACKUP_TO_INTERVAL=\(self.plan.backupInterval.components.seconds)s",
             ]
             + (SimulationPlan.founders.contains(number)
-                ? ["MEMBERS=\(Self.founders)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
+                ? ["MEMBERS=\(members)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings
         try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: file))
         let version = self.isUpgraded ? nil : self.plan.firstVersion

@@ -131,6 +131,8 @@ struct SimulatedRun: Sendable {
             try await self.examinePrograms()
         }
         if plan.ordeals.contains(.lossOfOthers) { try await self.surviveLossOfOthers(client, &random) }
+        if plan.ordeals.contains(.move) { try await self.surviveMoves(&random) }
+        if plan.ordeals.contains(.foreignNode) { try await self.surviveForeignNode(&random) }
     }
 
     /// Repeats a closure until it succeeds, and reports a violation if that takes too long.

@@ -11,14 +11,14 @@ struct SimulationPlan: Sendable {
     /// Faults that do not end by themselves, or that need a whole cluster for several steps.
     enum Ordeal: CaseIterable {
         case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers, damagedMajority, otherMembers
-        case clone, emptyLocation
+        case clone, emptyLocation, move, foreignNode
     }
 
     /// The ordeals of the dense seeds, by their position among 24.
     private static let ordeals: [Int: Ordeal] = [
         2: .lastingFault, 6: .badDaysOfBackup, 9: .damagedMajority, 10: .fullDisks, 14: .lostDatabase,
-        18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks, 4: .clone, 16: .clone, 8: .emptyLocation,
-        20: .emptyLocation,
+        18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks, 4: .clone, 16: .move, 8: .emptyLocation,
+        20: .emptyLocation, 11: .foreignNode, 23: .move,
     ]
 
     /// The machines of the first voters.
@@ -104,8 +104,9 @@ struct SimulationPlan: Sendable {
         self.longestFault = .seconds(isLong ? 30 : random.pick([2, 4, 6]))
         self.pace = random.pick(isLong ? [60, 150, 400] : [150, 400, 1000])
 
-        let firstVersion: UInt8? = random.pick([nil, nil, nil, nil, nil, 4, 3, 2])
-        self.firstVersion = damagesOldNodes ? 3 : ordeal == .lostDatabase || !releases.isEmpty ? nil : firstVersion
+        let firstVersion: UInt8? = random.pick([nil, nil, nil, nil, 5, 4, 3, 2])
+        let needsNewest = ordeal == .lostDatabase || ordeal == .move || !releases.isEmpty
+        self.firstVersion = damagesOldNodes ? 3 : needsNewest ? nil : firstVersion
         self.tenantSize = random.pick([
             100_000, isLong ? 6_000_000 : 100_000, 1_000_000, risksData ? 6_000_000 : 300_000,
         ])

@@ -1,0 +1,204 @@
+import DqliteClient
+import DqliteRaft
+import Foundation
+import Synchronization
+import TestSupport
+import TestTraits
+import Testing
+
+@testable import DqliteNode
+
+/// Tests the data directories that moves leave behind (rule 83).
+@Suite(.exclusive, .timeLimit(.minutes(3))) struct MoveTests {
+    private typealias Node = LostDataTests.Member
+    private let cluster = LostDataTests()
+
+    /// Runs a cluster of the first three nodes, and stops the third. The other two nodes get copies of its directory.
+    private func withCopies(version: UInt8 = 6, _ body: ([Node]) async throws -> Void) async throws {
+        try await self.cluster.withMembers(5, running: 0) { index, addresses in
+            .members([addresses[0], addresses[1], addresses[max(2, index)]])
+        } _: { nodes in
+            let first = Array(nodes[..<3])
+            for node in first {
+                try await node.restart {
+                    $0.storage.logSegmentSize = 1 << 20
+                    $0.newestVersion = ClusterVersion(rawValue: version)
+                    $0.consensus.upgradeDelay = .seconds(1)
+                }
+            }
+            try await self.cluster.withClient(first) { try await $0.execute("CREATE TABLE t AS SELECT 1 AS n") }
+            try await self.cluster.waitForVoters(first)
+            await nodes[2].stop()
+            for copy in nodes[3...] { try copy.copyData(of: nodes[2]) }
+            try await body(nodes)
+        }
+    }
+
+    private func waitForSeats(_ nodes: [Node]) async throws {
+        let addresses = Set(nodes.map(\.configuration.address))
+        try await BackupSite.wait {
+            nodes.allSatisfy { Set($0.node.status?.servers.map(\.address) ?? []) == addresses }
+        }
+        try await self.cluster.waitForVoters(nodes)
+    }
+
+    private func expectRetirement(of old: Node, for new: Node) async {
+        let error = await old.failure()
+        #expect(error?.code == .identity)
+        #expect(error?.message.contains("has moved to \(new.configuration.address)") == true)
+    }
+
+    /// The old directory starts at its old address, or at a new one too. It never meets the new one.
+    @Test(arguments: [2, 4]) func oldDirectoryElectsNoVoterThatLacksWrites(old: Int) async throws {
+        try await self.withCopies { nodes in
+            let (current, stale, moved, old) = (nodes[0], nodes[1], nodes[3], nodes[old])
+            try await moved.restart()
+            try await self.waitForSeats([current, stale, moved])
+            await stale.stop()
+            try await self.cluster.withClient([current, moved]) { try await $0.execute("INSERT INTO t VALUES (2)") }
+            for node in [current, moved] { await node.stop() }
+
+            for node in [stale, old] { try await node.restart() }
+            let seeds = DqliteClientConfiguration(seeds: [stale.configuration.address], database: "test")
+            try await #require(throws: DqliteError.self) {
+                try await DqliteClient.withClient(configuration: seeds, logger: BackupSite.logger) {
+                    try await self.cluster.rows($0)
+                }
+            }
+
+            try await moved.restart()
+            try await self.cluster.withClient([stale, moved]) { client async throws in
+                #expect(try await self.cluster.rows(client) == [1, 2])
+            }
+            await moved.stop()
+            try await current.restart()
+            await self.expectRetirement(of: old, for: moved)
+            for node in nodes { await node.stop() }
+            try await old.restart()
+            await self.expectRetirement(of: old, for: moved)
+        }
+    }
+
+    @Test(.fullSizeOnly, arguments: [false, true])
+    func operatorCanUseARetiredDirectoryAgain(recovers: Bool) async throws {
+        try await self.withCopies { nodes in
+            try await nodes[3].restart()
+            try await self.waitForSeats([nodes[0], nodes[1], nodes[3]])
+            await nodes[3].stop()
+            try await nodes[2].restart()
+            await self.expectRetirement(of: nodes[2], for: nodes[3])
+            if recovers {
+                for node in nodes { await node.stop() }
+                try await DqliteNode(configuration: nodes[2].configuration, logger: BackupSite.logger).recover()
+                for node in nodes[..<2] { try await node.restart(losesData: true) }
+            }
+            try await nodes[2].restart { $0.isRestored = !recovers }
+            try await self.waitForSeats(Array(nodes[..<3]))
+            await nodes[0].stop()
+            try await self.cluster.withClient([nodes[1], nodes[2]]) { client async throws in
+                #expect(try await self.cluster.rows(client) == [1])
+            }
+        }
+    }
+
+    /// The member that has missed the move sends its responses to the old address.
+    @Test func followerRetiresTheOldDirectoryOfItsLeader() async throws {
+        try await self.withCopies { nodes in
+            await nodes[1].stop()
+            try await nodes[3].restart()
+            let address = nodes[3].configuration.address
+            try await BackupSite.wait {
+                guard let id = nodes[0].node.status?.servers.first(where: { $0.address == address })?.id else {
+                    return false
+                }
+                _ = try? await DqliteCluster(members: [address], logger: BackupSite.logger).transferLeadership(to: id)
+                return nodes[3].node.member.withLock { $0 }?.driver.view.role == .leader
+            }
+            for node in [nodes[2], nodes[1]] { try await node.restart() }
+            await self.expectRetirement(of: nodes[2], for: nodes[3])
+            try await self.waitForSeats([nodes[0], nodes[1], nodes[3]])
+        }
+    }
+
+    @Test func standbyLeavesItsDirectoryBehindButMayLoseItsDisk() throws {
+        let (id, old, new) = (NodeID(2), DirectoryID(rawValue: 8), DirectoryID(rawValue: 9))
+        let servers: [Configuration.Server] = [
+            .init(id: NodeID(1), address: "v", role: .voter), .init(id: id, address: "a", role: .standBy),
+        ]
+        var moves = Moves()
+        moves.add(random: 7)
+        let moved = try Configuration(servers: servers, version: .moves).applying(.move(id, address: "b", old, moves))
+        #expect(moved[id]?.hasLeft(old, with: Moves()) == true)
+        #expect(try moved.applying(.move(id, address: "a", old, Moves())) == moved)
+        #expect(try moved.applying(.move(id, address: "c", new, Moves()))[id]?.address == "c")
+    }
+
+    /// The cluster needs the vote of the node, and has heard nothing of its first move.
+    @Test func nodeKeepsItsVoteThroughUnrecordedMoves() async throws {
+        try await self.withCopies { nodes in
+            try await nodes[3].restart()
+            try await self.waitForSeats([nodes[0], nodes[1], nodes[3]])
+            for node in nodes { await node.stop() }
+            for place in [nodes[4], nodes[2]] {
+                try await nodes[3].restart {
+                    ($0.address, $0.start) = (place.configuration.address, place.configuration.start)
+                }
+                try await BackupSite.wait { nodes[3].node.status != nil }
+            }
+            try await nodes[0].restart()
+            try await self.cluster.withClient([nodes[0], nodes[3]]) { try await $0.execute("DELETE FROM t") }
+        }
+    }
+
+    @Test(.fullSizeOnly) func abandonedMoveRetiresNothing() async throws {
+        try await self.withCopies { nodes in
+            for node in nodes { await node.stop() }
+            try await nodes[3].restart()
+            try await BackupSite.wait { nodes[3].node.status != nil }
+            await nodes[3].stop()
+            for node in nodes[1...2] { try await node.restart() }
+            try await self.cluster.withClient([nodes[1], nodes[2]]) { try await $0.execute("DELETE FROM t") }
+        }
+    }
+
+    @Test(.fullSizeOnly) func moveBeforeTheUpgradeIsRecordedAfterIt() async throws {
+        try await self.withCopies(version: 5) { nodes in
+            let members = [nodes[0], nodes[1], nodes[3]]
+            try await nodes[3].restart { $0.consensus.upgradeDelay = .seconds(1) }
+            try await self.waitForSeats(members)
+            for node in nodes[..<2] { try await node.restart { $0.newestVersion = .newest } }
+            try await BackupSite.wait {
+                let servers = nodes[0].node.member.withLock { $0 }?.driver.view.configuration.servers
+                return servers?.contains { $0.lastMove != nil } == true
+            }
+            try await self.cluster.waitForVoters(members)
+            await nodes[3].stop()
+            try await nodes[2].restart { $0.newestVersion = .newest }
+            await self.expectRetirement(of: nodes[2], for: nodes[3])
+        }
+    }
+
+    @Test func directoryIsNotBlamedForAMoveThatItHasForgotten() {
+        var server = Configuration.Server(id: NodeID(1), address: "a", role: .voter, directory: .init(rawValue: 9))
+        var moves = Moves()
+        moves.add(random: 7)
+        server.lastMove = moves.last
+        for _ in 0..<640 {
+            moves.add(random: 8)
+            #expect(!server.hasLeft(server.directory, with: moves))
+        }
+        #expect(moves.bytes.count == 512 && Moves(bytes: moves.bytes) == moves)
+    }
+
+    @Test func movesFollowThePaddingOfAConfiguration() throws {
+        let servers = [1, 2].map { (id: UInt64) in Configuration.Server(id: NodeID(id), address: "a", role: .voter) }
+        var configuration = Configuration(servers: servers, version: .moves)
+        var expected = configuration.encoded() + [7, 0, 0, 0, 1, 0, 0, 0]
+        // The header has 25 bytes, and each server has 20, of which the last one is the flags.
+        expected[64] = 4
+        configuration.servers[1].lastMove = Move(rawValue: 0x1_0000_0007)
+        #expect(configuration.encoded() == expected)
+        #expect(try Configuration(decoding: expected) == configuration)
+        #expect(throws: Configuration.DecodingError.truncated) { try Configuration(decoding: expected.dropLast()) }
+    }
+}

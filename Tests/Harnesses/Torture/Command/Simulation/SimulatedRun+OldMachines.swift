@@ -1,0 +1,133 @@
+import DqliteClient
+import Foundation
+import NodeProcess
+import TestSupport
+import TortureChecks
+
+/// Machines that a cluster no longer uses, and that an operator starts anyway (rules 75 and 83).
+extension SimulatedRun {
+    /// A voter moves to another port and back. Each time, the directory that it has left behind starts beside a voter
+    /// that lacks a write.
+    func surviveMoves(_ random: inout SeededRandom) async throws {
+        await self.requireRecovery()
+        let (cluster, all) = (self.cluster, await self.cluster.wanted)
+        let order = SimulationPlan.founders.shuffled(using: &random)
+        let (mover, stale) = (order[0], order[1])
+        for (old, new) in [(9001, 9002), (9002, 9001)] {
+            let path = "\(cluster.directory)/left\(old)"
+            try await cluster.move(mover, to: new, leaving: path, isKilled: random.once(in: 2))
+            if random.once(in: 2) {
+                await pause(random.duration(upTo: .seconds(2)))
+                try await cluster.losePower(random.pick([mover, mover, order[2]]))
+            }
+            await self.require("node \(mover) has not moved") {
+                let address = try await cluster.administration.status().member(named: "\(mover)")?.address
+                if address?.hasSuffix(":\(new)") != true { throw HarnessFailure("it is at \(address ?? "")") }
+            }
+            await self.requireRecovery()
+
+            await cluster.hold([stale])
+            let mark = await self.writeMark(through: all)
+            let others = all.filter { $0 != stale && $0 != mover }
+            await cluster.hold(others + [mover])
+            await cluster.letStart([stale])
+            // The old machine can get a new address too.
+            let machine = random.pick([mover, mover, SimulatedCluster.workstation])
+            for isFirst in [true, false] {
+                let process = try await cluster.startStray(in: path, on: machine, port: old)
+                if isFirst {
+                    await pause(.seconds(2) + random.duration(upTo: .seconds(10)))
+                    await cluster.letStart(others)
+                }
+                let status = await process.waitForExit(timeout: .seconds(60))
+                process.kill()
+                if status == nil || !process.errors.contains("is retired") {
+                    cluster.report(.node, "the old directory of node \(mover) runs: \(process.errors.suffix(300))")
+                }
+            }
+            await cluster.count(.retiredDirectory)
+            await cluster.letStart([mover])
+            await self.requireRecovery()
+            await self.requireMark(mark)
+        }
+    }
+
+    /// A node of another cluster has the address of a voter, while the other members restart.
+    func surviveForeignNode(_ random: inout SeededRandom) async throws {
+        await self.requireRecovery()
+        let (cluster, absent) = (self.cluster, random.pick(Array(SimulationPlan.founders)))
+        let others = await cluster.wanted.filter { $0 != absent }
+        await cluster.hold([absent])
+        let process = try await cluster.startStray(
+            in: cluster.directory + "/foreign", on: absent, port: 9001,
+            flags: ["--members", "127.0.0.\(absent):9001"])
+        await pause(.seconds(2))
+        var marks: [String] = []
+        for group in random.once(in: 2) ? [others] : others.map({ [$0] }) {
+            await cluster.hold(group)
+            await cluster.letStart(group)
+            await pause(.seconds(5))
+            marks.append(await self.writeMark(through: others))
+        }
+        if process.status != nil { cluster.report(.node, "the foreign node ends: \(process.errors.suffix(300))") }
+        process.kill()
+        await cluster.count(.foreignNode)
+        await cluster.letStart([absent])
+        await self.requireRecovery()
+        for mark in marks { await self.requireMark(mark) }
+    }
+
+    private func writeMark(through numbers: [Int]) async -> String {
+        let mark = "<mark \(self.run.nextNumber())>"
+        let seeds = DqliteClientConfiguration(seeds: numbers.map(SimulatedCluster.address), database: Self.marks)
+        await self.require("the majority takes no write") {
+            try await DqliteClient.withClient(configuration: seeds, logger: self.cluster.logger) {
+                _ = try await $0.execute("INSERT INTO mark VALUES (\(mark))")
+            }
+        }
+        return mark
+    }
+
+    private func requireMark(_ mark: String) async {
+        let seeds = self.cluster.configuration(Self.marks)
+        await self.require("the marks cannot be read") {
+            let count = try await DqliteClient.withClient(configuration: seeds, logger: self.cluster.logger) {
+                try await $0.value("SELECT count(*) FROM mark WHERE text = \(mark)", as: Int.self)
+            }
+            if count == 0 { self.cluster.report(.lost, "the acknowledged \(mark) is lost") }
+        }
+    }
+}
+
+extension SimulatedCluster {
+    /// Kills nodes, and keeps them from starting.
+    fileprivate func hold(_ numbers: [Int]) {
+        self.trace("the nodes \(numbers) are killed")
+        for number in numbers {
+            self.machines[number]!.holds += 1
+            self.kill(number)
+        }
+    }
+
+    fileprivate func letStart(_ numbers: [Int]) { for number in numbers { self.machines[number]!.holds -= 1 } }
+
+    fileprivate func move(_ number: Int, to port: Int, leaving path: String, isKilled: Bool) async throws {
+        self.trace("node \(number) moves to port \(port)")
+        self.machines[number]!.holds += 1
+        defer { self.letStart([number]) }
+        if isKilled { self.kill(number) } else { await self.stop(number) }
+        try FileManager.default.copyItem(atPath: self.machines[number]!.disk.path + "/data", toPath: path)
+        self.machines[number]!.port = port
+    }
+
+    /// Starts a node that is no member, on a machine without a process.
+    fileprivate func startStray(in path: String, on machine: Int, port: Int, flags: [String] = []) throws
+        -> ChildProcess
+    {
+        self.trace("\(path) starts on machine \(machine)")
+        try? FileManager.default.removeItem(atPath: path + ".log")
+        SimulatedSystem.use(machine, disk: self.machines[machine]?.disk.path ?? "")
+        let place = ["--data-dir", path, "--address", "127.0.0.\(machine):\(port)"]
+        return try ChildProcess([Programs.current.dqlite, "node"] + place + flags, log: path + ".log")
+    }
+}
