@@ -97,13 +97,15 @@ public final class DqliteColumns: Sendable {
     /// the dqlite encoding, and if the node is too old.
     public let declaredTypes: [String]?
 
+    /// The statement that has returned the columns, if there is one.
+    package let sql: String?
     /// The last type of record that was found to read these columns in order.
     package let recordInOrder: Atomic<ObjectIdentifier?> = Atomic(nil)
     /// The last type of record that needs another order, and the index of the column for each of its properties.
     package let reorderedRecord: Mutex<(type: ObjectIdentifier, indexes: [Int])?> = Mutex(nil)
 
-    package init(names: [String], declaredTypes: [String]? = nil) {
-        (self.names, self.declaredTypes) = (names, declaredTypes)
+    package init(names: [String], declaredTypes: [String]? = nil, sql: String? = nil) {
+        (self.names, self.declaredTypes, self.sql) = (names, declaredTypes, sql)
     }
 
     /// The number of columns.

@@ -174,7 +174,7 @@ private struct TestRead: ImmediateRead {
         }
     }
 
-    static func columns(named names: [String]) -> AnyObject { Columns(names: names) }
+    func columns(named names: [String]) -> AnyObject { Columns(names: names) }
 
     func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> [[Value]] {
         let width = (columns as? Columns)?.names.count ?? 0

@@ -29,7 +29,7 @@ public protocol DqliteRecord: Sendable {
     /// The names of the columns that a generated row decodes, in order. For other records, this is empty.
     ///
     /// If a result has one of these columns in another place, the row is decoded by the names. That fails unless each
-    /// name occurs exactly once.
+    /// name occurs exactly once. A column from a `*` must have its name, because a migration can replace it.
     static var dqliteColumns: [String] { get }
 }
 

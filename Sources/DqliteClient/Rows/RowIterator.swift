@@ -121,7 +121,7 @@ final class RowIterator {
 
     private func begin(_ part: ResultPart) throws(DqliteError) {
         self.current = part
-        try self.checked { reader throws(WireError) in try reader.begin(part.body) }
+        try self.checked { reader throws(WireError) in try reader.begin(part.body, of: self.origin?.sql) }
         if self.wantsDigest { self.digest = try self.checked { _ throws(WireError) in try Self.digest(in: part.body) } }
     }
 

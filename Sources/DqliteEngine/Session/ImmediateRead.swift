@@ -14,7 +14,7 @@ package protocol ImmediateRead {
     /// Passes the value of each parameter to `bind`, in order. SQLite copies the values.
     func bindParameters(_ bind: (ValueView) -> Void)
     /// Returns an object that describes the columns of a result. The engine keeps it with the compiled statement.
-    static func columns(named names: [String]) -> AnyObject
+    func columns(named names: [String]) -> AnyObject
     /// Returns a copy of the rows, which a `CellRowsWriter` has written.
     func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> Rows
 }
@@ -51,7 +51,7 @@ extension EngineSession {
             guard statement.bind(read), statement.readRows(into: &rows) else { return nil }
             return read.copy(
                 UnsafeRawBufferPointer(start: memory.baseAddress, count: rows.count),
-                columns: statement.columns { Read.columns(named: $0) })
+                columns: statement.columns { read.columns(named: $0) })
         }
     }
 

@@ -1,0 +1,49 @@
+import Dqlite
+import TestTraits
+import Testing
+
+/// Has the members of a generated row.
+private struct Customer: DqliteRecord {
+    var text: String
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.text = try row.decode(String.self) + " " + row.decode(String.self)
+    }
+
+    static var dqliteColumns: [String] { ["name", "fax"] }
+}
+
+@Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
+    @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
+        try await route.with { client, _ in
+            // The own node runs a repeated query on the calling thread.
+            func check(_ statements: [String], return expected: String?) async throws {
+                for sql in statements {
+                    var batch: DqliteBatch = DqliteBatch()
+                    batch.add(DqliteQuery(unsafeSQL: sql))
+                    var rows: [DqliteRow] =
+                        route == .dqliteEncoding ? [] : try await client.execute(batch).outputs[0].rows
+                    for _ in 0..<3 { rows += try await client.query(DqliteQuery(unsafeSQL: sql)).collect() }
+                    #expect(Set(rows.map { try? $0.decode(Customer.self).text }) == [expected], "\(sql)")
+                }
+            }
+            try await client.execute("CREATE TABLE customer AS SELECT 'Ada' AS name, '555' AS fax")
+            try await client.execute("CREATE TABLE person AS SELECT name FROM customer")
+            let stars: [String] = [
+                "SELECT * FROM customer", "SELECT c.* FROM customer c",
+                "SELECT * FROM customer WHERE name <> 'token'", "UPDATE customer SET name = name RETURNING *",
+            ]
+            let lists: [String] = [
+                "SELECT trim(name), fax AS number FROM customer", "SELECT * FROM (VALUES ('Ada', '555'))",
+                "SELECT p.*, max(fax) FROM person p, customer", "SELECT p.*, fax AS 'n' FROM person p, customer",
+                "SELECT trim(name), fax FROM customer WHERE EXISTS (SELECT * FROM person)",
+                "SELECT * FROM (SELECT trim(name), fax AS [number] FROM customer)",
+            ]
+            try await check(stars + lists, return: "Ada 555")
+            for change: DqliteQuery in ["ALTER TABLE customer DROP fax", "ALTER TABLE customer ADD token DEFAULT 'x'"] {
+                try await client.execute(change)
+                try await check(stars, return: nil)
+            }
+        }
+    }
+}
