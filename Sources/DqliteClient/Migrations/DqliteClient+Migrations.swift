@@ -12,7 +12,7 @@ extension DqliteClient {
     /// If this takes long, it logs every 5 seconds which migration runs, or that it waits for another program.
     ///
     /// Foreign keys are not enforced while a migration runs, so that it can rebuild a table without deleting the rows
-    /// that refer to it. Instead, the migration fails if any foreign key is violated at its end.
+    /// that refer to it. Instead, the migration fails if a key that it can have broken is violated at its end.
     ///
     /// If the leader cannot use a function or a collation yet, this waits. The copy of a program that has newer ones
     /// than the leader takes the leadership first.
@@ -161,25 +161,17 @@ extension DqliteClient {
                     + "because each migration already runs in a transaction")
         }
         do throws(DqliteError) {
+            let keys: ForeignKeyCheck = try await ForeignKeyCheck(in: transaction) { self.options(until: deadline) }
             for batch in MigrationBatches.split(migration.sql) {
                 try await transaction.execute(DqliteQuery(unsafeSQL: batch), options: self.options(until: deadline))
             }
-            do throws(DqliteError) {
-                try await self.checkForeignKeys(of: nil, in: transaction, until: deadline)
-            } catch {
-                guard error.cause == .foreignKeyMismatch else { throw error }
-                // SQLite accepts a key whose parent columns are not unique, but cannot check its table.
+            for error in try await keys.run() {
                 self.logger.warning(
                     "A migration leaves a foreign key that cannot be checked",
-                    metadata: ["name": "\(migration.name)", "error": "\(error.message ?? "")"])
-                let tables = try await MigrationHistory.tables(of: transaction, options: self.options(until: deadline))
-                for table in tables {
-                    do throws(DqliteError) {
-                        try await self.checkForeignKeys(of: table, in: transaction, until: deadline)
-                    } catch {
-                        guard error.cause == .foreignKeyMismatch else { throw error }
-                    }
-                }
+                    metadata: [
+                        "dqlite.database": "\(self.configuration.database)", "name": "\(migration.name)",
+                        "error": "\(error.message ?? "")",
+                    ])
             }
         } catch {
             throw DqliteError(
@@ -189,34 +181,7 @@ extension DqliteClient {
         }
     }
 
-    /// Throws if a row of the table, or of any table if it is `nil`, refers to a missing row.
-    private func checkForeignKeys(
-        of table: String?, in transaction: DqliteTransaction, until deadline: NIODeadline
-    ) async throws(DqliteError) {
-        var query: DqliteQuery = #"SELECT "table", rowid, parent FROM pragma_foreign_key_check LIMIT 1"#
-        if let table { query = #"SELECT "table", rowid, parent FROM pragma_foreign_key_check(\#(table)) LIMIT 1"# }
-        let violation = try await transaction.optionalRecord(
-            query, as: ForeignKeyViolation.self, options: self.options(until: deadline))
-        guard let violation else { return }
-        let row = violation.rowID.map { "row \($0)" } ?? "a row"
-        let problem = "of \(violation.table) would refer to a missing row of \(violation.parent)"
-        throw DqliteError(.invalidMigration, reason: "a row \(problem)", message: "\(row) \(problem)")
-    }
-
     private func options(until deadline: NIODeadline) -> DqliteCallOptions {
         DqliteCallOptions(timeout: deadline.timeout(from: self.now))
-    }
-}
-
-private struct ForeignKeyViolation: DqliteRecord {
-    var table: String
-    /// The row's ID, or `nil` in a WITHOUT ROWID table.
-    var rowID: Int64?
-    var parent: String
-
-    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
-        self.table = try row.decode()
-        self.rowID = try row.decode()
-        self.parent = try row.decode()
     }
 }

@@ -25,6 +25,8 @@ final class Authorizer {
         var defersReindex = false
         /// The name of the table or virtual table that the statement creates.
         var createdTable: String?
+        /// The table of an ALTER TABLE.
+        var alteredTable: String?
         /// The number of milliseconds to which the PRAGMA `busy_timeout` changes the session's timeout.
         var busyTimeout: Int?
         /// Whether the statement reads the result of a PRAGMA from a virtual table.
@@ -65,6 +67,7 @@ final class Authorizer {
     /// The reason for the last rejection.
     var rejection: String?
     var findings = Findings()
+    var changedTables: ChangedTables = ChangedTables()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
@@ -164,6 +167,12 @@ final class Authorizer {
         if dqlite_stack_depth() > NestingLimit.maximumStackDepth {
             return self.reject(
                 "the statement is too complex: its triggers, foreign keys, or views are nested too deeply")
+        }
+        switch action {
+        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE, SQLITE_DROP_TABLE: self.changedTables.insert(first)
+        case SQLITE_ALTER_TABLE where self.isCompiling: self.findings.alteredTable = second.map { String(cString: $0) }
+        case SQLITE_ALTER_TABLE: self.changedTables.insert(second)
+        default: break
         }
         if self.isOff { return true }
         if self.isVacuuming, action != SQLITE_ATTACH { return true }
@@ -412,6 +421,8 @@ final class Authorizer {
         case .defersReindex:
             self.findings.defersReindex = true
             return self.replacePragma(with: nil)
+        case .changedTables:
+            return self.replacePragma(with: self.changedTables.query)
         case .setting:
             // A session with its own settings cannot use the shared read connections, so skip a PRAGMA that only sets
             // the default value.
@@ -427,6 +438,7 @@ final class Authorizer {
             // Do not compile this on a shared connection, because some PRAGMAs take effect while they are compiled.
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
+            if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
             } else {

@@ -18,6 +18,8 @@ enum PragmaPolicy {
         case busyTimeout(Int?)
         /// The PRAGMA lets the transaction change the rows that keep a REINDEX from using new definitions.
         case defersReindex
+        /// The PRAGMA lists the ``ChangedTables``.
+        case changedTables
         case rejected(String)
     }
 
@@ -73,6 +75,8 @@ enum PragmaPolicy {
             return .restoresDump(self.isOn(argument))
         case "defer_reindex" where argument == nil || self.isOn(argument):
             return .defersReindex
+        case "changed_tables":
+            return .changedTables
         case "busy_timeout":
             return .busyTimeout(argument.map { max(0, Int(Int32($0) ?? 0)) })
         case "cache_size":

@@ -202,6 +202,7 @@ final class Statement {
         }
         let tail = start + (end.map { $0 - address } ?? text.count)
         guard var handle else { return Compiled(statement: nil, tail: tail) }
+        if let table = authorizer.findings.alteredTable { authorizer.changedTables.insert(table, alteredBy: text) }
         if authorizer.findings.defersReindex, sqlite3_stmt_isexplain(handle) == 0 {
             sqlite3_finalize(handle)
             let statement = try self.standIn([.writes, .needsOverlay, .defersReindex], on: connection)
