@@ -294,7 +294,7 @@ public final class DqliteDatabase: Service {
                 if self.migrations.migrations.isEmpty {
                     _ = try await self.client.onLeader.value("SELECT 1", as: Int.self)
                 } else {
-                    try await self.client.migrate(self.migrations)
+                    try await self.client.migrate(self.migrations, within: nil)
                 }
                 return true
             } catch {

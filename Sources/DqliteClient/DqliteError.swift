@@ -74,7 +74,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         public static var noRow: Code { Code(base: .noRow) }
         /// The statement returned several rows, but the call expects at most one.
         public static var severalRows: Code { Code(base: .severalRows) }
-        /// The applied migrations differ from those of the program, or a migration violates a foreign key.
+        /// The applied migrations differ from those of the program, or a migration violates a foreign key or exceeds
+        /// a time limit of the node.
         public static var invalidMigration: Code { Code(base: .invalidMigration) }
         /// The database's schema differs from the one that the program expects. See
         /// ``DqliteQueryable/verifySchema(_:options:file:line:)``.
@@ -129,6 +130,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var cause: Cause?
         var failedStatement: Int?
         var end: StatementEnd?
+        /// The database whose migrations have failed.
+        var database: String?
     }
 
     // A class keeps the error small.
@@ -204,6 +207,9 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// Whether missing permissions have caused this error or an underlying one.
     var isDenied: Bool { self.cause == .notAuthorized || (self.underlyingError as? DqliteError)?.isDenied == true }
 
+    /// Whether the node's limit for the duration of statements or transactions has caused this error.
+    var isTooLong: Bool { self.cause == .tooLong || (self.underlyingError as? DqliteError)?.isTooLong == true }
+
     /// The problem with TLS or with permissions that has caused this error or an underlying one, in words.
     package var securityProblem: String? {
         if self.cause == .notAuthorized || self.cause == .requiresTLS { return self.server?.message }
@@ -230,6 +236,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server { text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")" }
+        if let database = self.content.database { text += " in the database \(database.debugDescription)" }
         if let explanation = self.explanation {
             text += ": \(explanation)"
         } else if self.server != nil {
@@ -242,6 +249,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// All properties, including SQL and data.
     public var debugDescription: String {
         var text = "DqliteError(code: \(self.code), outcome: \(self.outcome)"
+        if let database = self.content.database { text += ", database: \(database.debugDescription)" }
         if let message = self.message { text += ", message: \(message)" }
         if let server = self.server {
             text += ", server: \(server.extendedResultCode) \(String(reflecting: server.message))"
@@ -264,6 +272,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
     func with(failedStatement: Int) -> DqliteError { self.changed { $0.failedStatement = failedStatement } }
     func with(end: StatementEnd) -> DqliteError { self.changed { $0.end = end } }
+    func with(database: String) -> DqliteError { self.changed { $0.database = database } }
     func with(cause: Cause) -> DqliteError { self.changed { $0.cause = cause } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`

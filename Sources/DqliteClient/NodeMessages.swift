@@ -6,6 +6,7 @@ extension DqliteError {
     /// The reason for a rejection, if its code has several.
     enum Cause {
         case unknownRequest, unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload
+        case tooLong
     }
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
@@ -33,6 +34,10 @@ extension DqliteError.ServerInfo {
         if message == FailureResponse.unknownRevision { return .unknownRevision }
         if isDenied, message.hasPrefix("not authorized: ") { return .notAuthorized }
         if isDenied, message.hasPrefix("the node requires TLS") { return .requiresTLS }
+        let limits: [String] = [
+            "the transaction was rolled back because it was open for longer", "interrupted: the request ran for longer",
+        ]
+        if limits.contains(where: { message.hasPrefix($0) }) { return .tooLong }
         let kinds = ["table", "column", "function", "collation sequence", "module"]
         if kinds.contains(where: { message.hasPrefix("no such \($0): ") }) || message.hasPrefix("unknown function: ") {
             return .missingName

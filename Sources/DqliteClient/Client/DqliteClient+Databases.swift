@@ -31,7 +31,7 @@ extension DqliteClient {
         do throws(DqliteError) {
             if try await client.lacks(migrations) { try await self.sharedMigrations.apply(migrations, with: client) }
         } catch {
-            throw error.at(file: file, line: line)
+            throw error.with(database: name).at(file: file, line: line)
         }
         return client
     }

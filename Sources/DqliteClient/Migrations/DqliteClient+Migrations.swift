@@ -27,20 +27,36 @@ extension DqliteClient {
     ///   - file: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     /// - Throws: ``DqliteError``, with the code ``DqliteError/Code-swift.struct/invalidMigration`` if an applied
-    ///   migration has changed, a new one has a COMMIT or ROLLBACK, or a foreign key is violated. Migrations before the
-    ///   failed one remain applied.
+    ///   migration has changed, a new one has a COMMIT or ROLLBACK or exceeds a time limit of the node, or a foreign
+    ///   key is violated. Migrations before the failed one remain applied.
     public func migrate(
         _ migrations: DqliteMigrations, timeout: Duration = .seconds(600), file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
         do throws(DqliteError) {
-            var attempts = try self.begin(DqliteCallOptions(timeout: timeout))
+            try await self.migrate(migrations, within: timeout)
+        } catch {
+            throw error.at(file: file, line: line)
+        }
+    }
+
+    /// - Parameter timeout: The time limit for everything. With `nil`, only the node limits the SQL, and each migration
+    ///   waits up to 10 minutes for a leader and the write lock.
+    package func migrate(_ migrations: DqliteMigrations, within timeout: Duration?) async throws(DqliteError) {
+        let database: String = self.configuration.database
+        do throws(DqliteError) {
+            let waiting: DqliteCallOptions = DqliteCallOptions(timeout: timeout ?? .seconds(600))
+            var attempts = try self.begin(waiting)
+            let end: NIODeadline = timeout == nil ? self.now + .hours(365 * 24) : attempts.deadline
             var plan = try MigrationPlan(migrations)
             guard try await self.mayHaveStep(of: plan, until: attempts.deadline) else { return }
-            let progress = MigrationProgress(on: self.board.eventLoop, logger: self.logger)
+            let progress = MigrationProgress(of: database, on: self.board.eventLoop, logger: self.logger)
             defer { progress.end() }
-            while let step = try await self.runNextStep(of: plan, &attempts, progress) {
+            while let step = try await self.runNextStep(of: plan, &attempts, endingBy: end, progress) {
                 plan.finished(step)
-                let names: Logger.Metadata = ["name": "\(step.migrations[step.migrations.count - 1].name)"]
+                if timeout == nil { attempts = try self.begin(waiting) }
+                let names: Logger.Metadata = [
+                    "dqlite.database": "\(database)", "name": "\(step.migrations[step.migrations.count - 1].name)",
+                ]
                 switch step.kind {
                 case .apply:
                     self.logger.log(
@@ -50,7 +66,7 @@ extension DqliteClient {
                 }
             }
         } catch {
-            throw error.at(file: file, line: line)
+            throw error.with(database: database)
         }
     }
 
@@ -70,7 +86,7 @@ extension DqliteClient {
 
     /// Runs the next step and returns it, or returns `nil` if there is none.
     private func runNextStep(
-        of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
+        of plan: MigrationPlan, _ attempts: inout Attempts, endingBy end: NIODeadline, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         let deadline = attempts.deadline
         // The migrations before a REINDEX were written for the old versions, so they run on an old leader if they can.
@@ -82,9 +98,9 @@ extension DqliteClient {
             do throws(DqliteError) {
                 if precedesReindex, isWaiting, try await self.isLeaderCurrent(until: deadline) {
                     precedesReindex = false
-                    try await self.execute("REINDEX", options: self.options(until: deadline))
+                    try await self.execute("REINDEX", options: self.options(until: end))
                 }
-                return try await self.runNextStepOnLeader(of: plan, &attempts, progress)
+                return try await self.runNextStepOnLeader(of: plan, &attempts, endingBy: end, progress)
             } catch {
                 guard self.awaitsDefinition(error), await attempts.pause(), !Task.isCancelled else { throw error }
                 await self.waitForDefinition(after: error, isFirst: !exchange(&isWaiting, with: true))
@@ -103,17 +119,19 @@ extension DqliteClient {
     }
 
     private func runNextStepOnLeader(
-        of plan: MigrationPlan, _ attempts: inout Attempts, _ progress: MigrationProgress
+        of plan: MigrationPlan, _ attempts: inout Attempts, endingBy end: NIODeadline, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         try await self.retryInSession(&attempts) {
             (session, attempts) async throws(DqliteError) -> MigrationPlan.Step?? in
             do throws(DqliteError) {
-                let step = try await self.runNextStep(of: plan, in: session, until: attempts.deadline, progress)
+                let step = try await self.runNextStep(
+                    of: plan, in: session, until: attempts.deadline, endingBy: end, progress)
                 await session.connection.close()
                 return .some(step)
             } catch {
                 self.note(error, session.leader)
                 await session.connection.close()
+                if let name = progress.name, let excess = self.excess(of: name, error, end: end) { throw excess }
                 // The next attempt reads which migrations are applied, so it does not matter whether this one was.
                 guard error.reaction(of: .transaction) != .fail, await attempts.pause() else { throw error }
                 progress.wait()
@@ -122,9 +140,26 @@ extension DqliteClient {
         }.get()
     }
 
+    /// Returns the error of a migration that takes too long, or `nil` if it has failed for another reason. Each further
+    /// attempt would block all writes just as long.
+    private func excess(of name: String, _ error: DqliteError, end: NIODeadline) -> DqliteError? {
+        let problem: String = "migration \(name) takes too long; split it, or raise "
+        if error.isTooLong {
+            return DqliteError(
+                .invalidMigration, outcome: error.outcome,
+                reason: problem + "--maximum-transaction-duration and --maximum-statement-duration on all nodes",
+                underlyingError: error)
+        }
+        // The node can end a request slightly before its deadline.
+        guard error.code == .deadlineExceeded, self.now + .seconds(1) >= end else { return nil }
+        return DqliteError(
+            .deadlineExceeded, outcome: error.outcome, reason: problem + "the timeout of migrate", server: error.server,
+            sql: error.sql)
+    }
+
     private func runNextStep(
         of plan: MigrationPlan, in session: MemberConnection.Lease, until deadline: NIODeadline,
-        _ progress: MigrationProgress
+        endingBy end: NIODeadline, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         let connection = session.connection
         // SQLite ignores this PRAGMA inside a transaction. The setting lasts until the session ends.
@@ -138,7 +173,7 @@ extension DqliteClient {
                     progress.begin(migration.name, "Applying a migration")
                     if step.kind != .record {
                         try await self.checkCanReindex(migration, on: session.leader)
-                        try await self.apply(migration, in: transaction, until: deadline)
+                        try await self.apply(migration, in: transaction, until: end)
                     }
                     try await history.record(migration, in: transaction)
                     progress.begin(migration.name, "Replicating a migration")

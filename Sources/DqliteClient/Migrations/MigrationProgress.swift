@@ -13,7 +13,7 @@ final class MigrationProgress: Sendable {
 
     private let state = Mutex(State())
 
-    init(on eventLoop: any EventLoop, logger: Logger) {
+    init(of database: String, on eventLoop: any EventLoop, logger: Logger) {
         self.wait()
         let start = eventLoop.now
         let task = eventLoop.scheduleRepeatedTask(initialDelay: .seconds(5), delay: .seconds(5)) { _ in
@@ -22,6 +22,7 @@ final class MigrationProgress: Sendable {
                 return (state.message, state.name)
             }
             var metadata: Logger.Metadata = ["seconds": "\((eventLoop.now - start).nanoseconds / 1_000_000_000)"]
+            metadata["dqlite.database"] = "\(database)"
             metadata["name"] = name.map { "\($0)" }
             logger.notice(message, metadata: metadata)
         }
@@ -29,6 +30,9 @@ final class MigrationProgress: Sendable {
     }
 
     var hasLogged: Bool { self.state.withLock { $0.hasLogged } }
+
+    /// The migration that runs or commits, or `nil` during a wait.
+    var name: String? { self.state.withLock { $0.name } }
 
     func wait() { self.begin(nil, "Waiting for a leader, or for another program that migrates the database") }
 

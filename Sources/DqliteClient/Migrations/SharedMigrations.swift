@@ -31,12 +31,14 @@ final class SharedMigrations: Sendable {
     }
 
     private func run(_ job: Job, with client: DqliteClient) async {
-        let result = await Result.of { () throws(DqliteError) in try await client.migrate(job.migrations) }
+        let result = await Result.of { () throws(DqliteError) in
+            try await client.migrate(job.migrations, within: nil)
+        }
         if case .failure = result, Task.isCancelled { return }
         let waiters = self.waiters.withLock { $0?.removeValue(forKey: job) } ?? [:]
-        if waiters.isEmpty, case .failure(let error) = result {
+        if case .failure(let error) = result {
             client.logger.warning(
-                "A migration has failed after its callers had left",
+                "Cannot migrate a database",
                 metadata: ["dqlite.database": "\(client.configuration.database)", "error": "\(error)"])
         }
         for waiter in waiters.values { waiter.complete(result) }
