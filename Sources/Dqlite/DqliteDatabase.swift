@@ -225,6 +225,8 @@ public final class DqliteDatabase: Service {
         }
         // The client runs only after the node is ready, which may never happen.
         defer { self.client.shutDown() }
+        if self.isMigrating { self.node.setAwaitsMigrations(true, of: ObjectIdentifier(self)) }
+        defer { self.node.setAwaitsMigrations(false, of: ObjectIdentifier(self)) }
         do {
             if let problem = self.configuration.problem { throw DqliteNodeError(.invalidConfiguration, problem) }
             if self.runsNode { self.configuration.settings?.logWarnings(to: self.logger) }
@@ -266,6 +268,7 @@ public final class DqliteDatabase: Service {
         async let running: Void = self.runClientUntilShutdown()
         do {
             try await self.prepare()
+            self.node.setAwaitsMigrations(false, of: ObjectIdentifier(self))
             self.readiness.succeed(())
         } catch let error as DqliteError where error.code == .clientIsShutDown {
             // A shutdown can begin before there is a leader.

@@ -13,6 +13,12 @@ extension DqliteNode {
     /// The address at which others reach the node, or `nil` if it is not running.
     package var runningAddress: DqliteAddress? { self.clients.withLock { $0 }.flatMap { DqliteAddress($0.address) } }
 
+    /// Lets `/readyz` fail while a database lacks its migrations. Nothing else may wait for them, because they need
+    /// this node's vote.
+    package func setAwaitsMigrations(_ awaits: Bool, of database: ObjectIdentifier) {
+        self.unmigrated.withLock { $0 = awaits ? $0.union([database]) : $0.subtracting([database]) }
+    }
+
     package var newestIndex: NewestIndex { self.watchers.newest }
 
     /// The definitions of the node, or none if it has not started.

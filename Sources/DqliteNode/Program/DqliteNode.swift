@@ -34,6 +34,8 @@ public final class DqliteNode: Service {
     let clients = Mutex<NodeState?>(nil)
     /// The components of the running node, or `nil` if it is not running.
     let member = Mutex<Member?>(nil)
+    /// The databases of this process that have not applied their migrations yet.
+    let unmigrated: Mutex<Set<ObjectIdentifier>> = Mutex([])
     // These parts outlive the member, which a repair replaces.
     let watchers = LeadershipWatchers()
     let schedule: BackupSchedule

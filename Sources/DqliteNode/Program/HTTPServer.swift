@@ -74,7 +74,11 @@ final class HTTPServer: Sendable {
         case "/livez": return (.ok, "ok\n")
         case "/readyz":
             guard let member = self.node.member.withLock({ $0 }) else { return notRunning }
-            return await member.reporter.obstacleToReadiness().map { (.serviceUnavailable, $0 + "\n") } ?? (.ok, "ok\n")
+            if let obstacle = await member.reporter.obstacleToReadiness() {
+                return (.serviceUnavailable, obstacle + "\n")
+            }
+            let isMigrated: Bool = self.node.unmigrated.withLock { $0.isEmpty }
+            return isMigrated ? (.ok, "ok\n") : (.serviceUnavailable, "the migrations are not applied yet\n")
         case "/metrics":
             guard let report = await self.node.reportForMetrics() else { return notRunning }
             let metrics = self.node.clients.withLock { $0 }?.metrics
