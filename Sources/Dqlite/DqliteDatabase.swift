@@ -86,6 +86,14 @@ public final class DqliteDatabase: Service {
         self.logger = other.logger
     }
 
+    /// Creates another database on the node of `other`, with a client that has opened it.
+    private init(_ name: String, on other: DqliteDatabase, opened client: DqliteClient) {
+        (self.client, self.readiness, self.name) = (client, Readiness(), name)
+        (self.configuration, self.node, self.runsNode) = (other.configuration, other.node, false)
+        (self.migrations, self.logger) = (DqliteMigrations([]), other.logger)
+        self.readiness.succeed(())
+    }
+
     /// Creates a view of a database, which cannot run.
     private init(_ other: DqliteDatabase, client: DqliteClient) {
         (self.client, self.readiness, self.name) = (client, other.readiness, other.name)
@@ -131,10 +139,18 @@ public final class DqliteDatabase: Service {
         named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
         line: Int = #line
     ) async throws(DqliteError) -> DqliteDatabase {
-        _ = try await self.client.database(named: name, migrations: migrations, file: file, line: line)
-        let database = DqliteDatabase(name, on: self)
-        database.readiness.succeed(())
-        return database
+        let client = try await self.client.database(named: name, migrations: migrations, file: file, line: line)
+        return DqliteDatabase(name, on: self, opened: client)
+    }
+
+    /// Returns a database like ``database(named:migrations:file:line:)``, but never creates it, even after a later
+    /// deletion. See ``DqliteClient/existingDatabase(named:migrations:file:line:)``.
+    public func existingDatabase(
+        named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) -> DqliteDatabase {
+        let client = try await self.client.existingDatabase(named: name, migrations: migrations, file: file, line: line)
+        return DqliteDatabase(name, on: self, opened: client)
     }
 
     /// Returns the names of the cluster's databases in order, except for empty and deleted ones.

@@ -12,6 +12,8 @@ extension DqliteError {
     /// Whether the node returned SQLITE_BUSY: another session was writing for too long, a deferred transaction has read
     /// data that another one has changed since, or the node has reached a limit. The statement changed nothing.
     public var isBusy: Bool { self.code == .sqlite && self.server?.resultCode == 5 }
+    /// Whether the database does not exist. See ``DqliteClient/existingDatabase(named:migrations:file:line:)``.
+    public var isDatabaseMissing: Bool { self.hasResultCode(in: [1002]) }
 
     private func hasResultCode(in codes: [UInt64]) -> Bool {
         guard self.code == .sqlite, let server = self.server else { return false }

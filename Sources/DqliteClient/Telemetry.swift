@@ -47,7 +47,7 @@ final class Telemetry: Sendable {
             "dqlite.\(operation.rawValue)", ofKind: .client, file: file, line: UInt(clamping: line))
         span?.updateAttributes { attributes in
             attributes["db.system.name"] = "sqlite"
-            attributes["db.namespace"] = database
+            attributes["db.namespace"] = ExistingDatabaseURI.name(in: database)
             attributes["db.query.text"] = sql.map { String($0.prefix(Self.maximumTextLength)) }
         }
         defer {

@@ -379,7 +379,7 @@ package final class Engine: Sendable {
     /// close the session.
     ///
     /// - Parameters:
-    ///   - database: A plain file name, or `file:NAME?mode=…` with `ro`, `rw`, or `rwc`.
+    ///   - database: A plain file name, or `file:NAME?mode=…` with `ro`, `rw`, `rwc`, or `existing`.
     ///   - encoding: The encoding of the session's requests and results.
     ///   - isStateless: Whether each request runs in autocommit mode and leaves no state behind. BEGIN, SAVEPOINT,
     ///     Prepare, TEMP objects, and connection settings are rejected in this mode. So are `last_insert_rowid()`,
@@ -406,7 +406,7 @@ package final class Engine: Sendable {
             }
             let database = try self.database(named: name.file, &state)
             try database.checkDamage()
-            if name.mode != .readWriteCreate, !database.exists {
+            if name.mode == .readOnly || name.mode == .readWrite, !database.exists {
                 Self.forgetUnused(key, &state)
                 throw Self.doesNotExist(text, file: name.file)
             }

@@ -37,7 +37,8 @@ struct ServiceGuideTests {
 
             let migrations = DqliteMigrations([DqliteMigration("1", sql: "CREATE TABLE note (text TEXT)")])
             let (id, text) = (7, "hello")
-            let tenant = try await database.database(named: "tenant-\(id)", migrations: migrations)
+            _ = try await database.database(named: "tenant-\(id)", migrations: migrations)
+            let tenant = try await database.existingDatabase(named: "tenant-\(id)", migrations: migrations)
             try await tenant.execute("INSERT INTO note (text) VALUES (\(text))")
             let names = try await database.databaseNames()
             try await database.deleteDatabase(named: "tenant-\(id)")

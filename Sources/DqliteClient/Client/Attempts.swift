@@ -54,7 +54,7 @@ extension DqliteClient {
             do throws(DqliteError) {
                 try attempts.run?.checkIsOwn(leader)
                 let lease = try await leader.lease(
-                    for: use, in: database ?? self.configuration.database, until: attempts.deadline)
+                    for: use, in: database ?? self.openedDatabase, until: attempts.deadline)
                 // A session keeps its turn for as long as its lease exists.
                 defer { if use == .read || use == .write { lease.endTurn() } else { withExtendedLifetime(lease) {} } }
                 if let value = try await send(lease, &attempts) { return value }

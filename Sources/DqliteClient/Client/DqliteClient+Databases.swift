@@ -24,8 +24,26 @@ extension DqliteClient {
         named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
         line: Int = #line
     ) async throws(DqliteError) -> DqliteClient {
+        try await self.open(self.sharingConnections(with: name), migrations, file, line)
+    }
+
+    /// Returns a client like ``database(named:migrations:file:line:)``, but one that never creates the database.
+    ///
+    /// A database exists if ``databaseNames(options:file:line:)`` lists it. Otherwise, this call fails with
+    /// ``DqliteError/isDatabaseMissing``, and so do the calls of the new client after a deletion. If the leader has
+    /// version 0.6.0 or earlier, they fail with SQLITE_CANTOPEN.
+    public func existingDatabase(
+        named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
+        line: Int = #line
+    ) async throws(DqliteError) -> DqliteClient {
+        try await self.open(self.sharingConnections(with: name, requiresDatabase: true), migrations, file, line)
+    }
+
+    private func open(
+        _ client: DqliteClient, _ migrations: DqliteMigrations, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> DqliteClient {
+        let name: String = client.configuration.database
         try Self.checkIsPlain(name, file, line)
-        let client = self.sharingConnections(with: name)
         // Migrations may take minutes, so find out first whether there is a leader.
         _ = try await client.onLeader.value("SELECT 1", as: Int.self, file: file, line: line)
         do throws(DqliteError) {
@@ -48,7 +66,8 @@ extension DqliteClient {
 
     /// Deletes a database on all nodes. This requires the protobuf encoding.
     ///
-    /// Clients that use the database find it empty from then on. The first write creates it again.
+    /// Clients that use the database find it empty from then on. The first write creates it again, unless its
+    /// client is from ``existingDatabase(named:migrations:file:line:)``.
     public func deleteDatabase(
         named name: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
@@ -101,12 +120,12 @@ extension DqliteClient {
     }
 
     /// Returns a client for another database that shares the connections of this one.
-    package func sharingConnections(with database: String) -> DqliteClient {
+    package func sharingConnections(with database: String, requiresDatabase: Bool = false) -> DqliteClient {
         var configuration = self.configuration
         configuration.database = database
         return DqliteClient(
             configuration: configuration, dialer: self.dialer, store: self.store, logger: self.logger, sharing: self,
-            readConsistency: self.readConsistency)
+            readConsistency: self.readConsistency, requiresDatabase: requiresDatabase)
     }
 
     /// Throws an error for a URI. The name of a tenant often comes from a user, and a URI could name any database.

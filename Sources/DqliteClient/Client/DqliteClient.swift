@@ -30,6 +30,10 @@ public final class DqliteClient: DqliteQueryable {
     let store: (any DqliteServerStore)?
     /// The database of the client that this one shares its connections with, or `nil` if it has its own.
     let mainDatabase: String?
+    /// Whether calls fail instead of creating the database.
+    let requiresDatabase: Bool
+    /// The name or the URI with which sessions open the database.
+    let openedDatabase: String
     /// The database as requests name it: empty if session 0 has opened it.
     let namedDatabase: String
     /// A description of the first invalid setting, or `nil`.
@@ -93,7 +97,8 @@ public final class DqliteClient: DqliteQueryable {
     /// - Parameter main: The client whose connections this one shares.
     init(
         configuration: DqliteClientConfiguration, dialer: Dialer, store: (any DqliteServerStore)? = nil, logger: Logger,
-        sharing main: DqliteClient? = nil, readConsistency: DqliteCallOptions.ReadConsistency? = nil
+        sharing main: DqliteClient? = nil, readConsistency: DqliteCallOptions.ReadConsistency? = nil,
+        requiresDatabase: Bool = false
     ) {
         self.configuration = configuration
         self.dialer = dialer
@@ -105,8 +110,11 @@ public final class DqliteClient: DqliteQueryable {
         self.store = store
         self.logger = main?.logger ?? logger.escaping
         self.mainDatabase = main.map { $0.mainDatabase ?? $0.configuration.database }
-        let isOther = self.mainDatabase?.hasSameBytes(as: configuration.database) == false
-        self.namedDatabase = isOther ? configuration.database : ""
+        self.requiresDatabase = requiresDatabase
+        self.openedDatabase =
+            requiresDatabase ? ExistingDatabaseURI.uri(of: configuration.database) : configuration.database
+        let isOther = self.mainDatabase?.hasSameBytes(as: self.openedDatabase) == false
+        self.namedDatabase = isOther ? self.openedDatabase : ""
         self.problem =
             isOther && configuration.database.isEmpty
             ? "the name of the database is empty" : configuration.problem(hasStore: store != nil)

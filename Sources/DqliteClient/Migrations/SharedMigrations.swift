@@ -46,7 +46,7 @@ final class SharedMigrations: Sendable {
 
     /// Waits until the database of `client` has the migrations, or until the task is canceled.
     func apply(_ migrations: DqliteMigrations, with client: DqliteClient) async throws(DqliteError) {
-        let job = Job(database: Array(client.configuration.database.utf8), migrations: migrations)
+        let job = Job(database: Array(client.openedDatabase.utf8), migrations: migrations)
         let waiter = Completion<Void>()
         let isNew = try self.waiters.withLock { waiters throws(DqliteError) -> Bool in
             guard let count = waiters?.count else { throw LeaderBoard.shutDown }

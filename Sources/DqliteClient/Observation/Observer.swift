@@ -220,7 +220,7 @@ final class Observer<Value> {
         let readers = self.client.readers
         let deadline = self.client.now + TimeAmount(clamping: readers.dialer.configuration.connectTimeout) * 2
         let session = try await readers.openSession(
-            in: self.client.configuration.database, on: address, until: deadline)
+            in: self.client.openedDatabase, on: address, until: deadline)
         self.session = session
         return session
     }

@@ -17,15 +17,19 @@ extension DqliteClient {
     public func reading(_ consistency: DqliteCallOptions.ReadConsistency) -> DqliteClient {
         DqliteClient(
             configuration: self.configuration, dialer: self.dialer, store: self.store, logger: self.logger,
-            sharing: self, readConsistency: consistency)
+            sharing: self, readConsistency: consistency, requiresDatabase: self.requiresDatabase)
     }
 
     /// This client without local reads.
     package var onLeader: DqliteClient { self.readConsistency == nil ? self : self.reading(.linearizable) }
 
     /// Makes local reads see a change whose response had no commit index. The response to any query has one.
-    /// The change has succeeded, so an error of this query must not fail its call.
-    func noteChange() async { _ = try? await self.onLeader.value("SELECT 1", as: Int.self) }
+    func noteChange() async {
+        // This client may require the database that it has just deleted.
+        let client: DqliteClient = self.sharingConnections(with: self.configuration.database)
+        // The change has succeeded, so an error of this query must not fail its call.
+        _ = try? await client.onLeader.value("SELECT 1", as: Int.self)
+    }
 
     /// Returns `true` for a local read, and for a stale read if a node runs in this process.
     func mayReadOnAnyNode(_ consistency: DqliteCallOptions.ReadConsistency?) -> Bool {
@@ -78,7 +82,7 @@ extension DqliteClient {
             member = try await self.readers.connection(until: deadline)
             // An optimistic transaction needs a snapshot even without a follower, or it would take the write lock.
             if member == nil, use == .deferredSession { member = try await self.board.leader(until: deadline) }
-            if let lease = try await member?.lease(for: use, in: self.configuration.database, until: deadline) {
+            if let lease = try await member?.lease(for: use, in: self.openedDatabase, until: deadline) {
                 defer {
                     if use != .read { lease.connection.drop() }
                     lease.endTurn()

@@ -9,6 +9,8 @@ struct DatabaseName: Sendable {
         case readOnly
         /// Read and write; the database must exist.
         case readWrite
+        /// Read and write; each request fails while the database is missing, empty, or deleted.
+        case existing
         /// Read and write; the first write creates the database. The default.
         case readWriteCreate
     }
@@ -46,6 +48,7 @@ struct DatabaseName: Sendable {
         case ("mode", "ro"): self.mode = .readOnly
         case ("mode", "rw"): self.mode = .readWrite
         case ("mode", "rwc"): self.mode = .readWriteCreate
+        case ("mode", "existing"): self.mode = .existing
         case ("mode", "memory"):
             throw Self.rejection("mode=memory is not supported because databases are stored in files; use a TEMP table")
         case ("mode", _):

@@ -68,7 +68,8 @@ extension StatementRunner {
         }
     }
 
-    private func perform(on connection: Connection, _ body: () throws(EngineError) -> Void) throws(EngineError) {
+    /// Runs the engine's own statements as a part of the request.
+    func perform(on connection: Connection, _ body: () throws(EngineError) -> Void) throws(EngineError) {
         self.stopFlag.attach(connection.handle)
         connection.isBrief = false
         connection.beginMemory()

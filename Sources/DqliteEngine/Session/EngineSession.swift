@@ -72,6 +72,7 @@ package final class EngineSession: Sendable {
         self.closed = closed
     }
 
+    var lacksDatabase: Bool { self.runner.lacksDatabase }
     private var clock: AlarmClock { self.database.parts.clock }
     private var pool: WorkerPool { self.database.parts.pool }
 

@@ -43,7 +43,8 @@ extension EngineSession {
 
     @inline(__always)
     private func runInline<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
-        self.database.readImmediately(isCurrent: isCurrent) { reader in
+        if self.lacksDatabase { return nil }
+        return self.database.readImmediately(isCurrent: isCurrent) { reader in
             read.withSQL { reader.statements.statement(for: $0) }
         } run: { reader, statement in
             let memory = reader.rowMemory
@@ -69,7 +70,7 @@ extension EngineSession {
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
         write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool {
-        guard self.database.parts.configuration.callerMayRunSQL() else { return false }
+        guard self.database.parts.configuration.callerMayRunSQL(), !self.lacksDatabase else { return false }
         return switch self.encoding {
         case .dqlite: self.run(kind, revision, request, in: DqliteRowsEncoder.self, sizeLimit, isCurrent, write)
         case .protobuf: self.run(kind, revision, request, in: ProtobufRowsEncoder.self, sizeLimit, isCurrent, write)

@@ -14,6 +14,7 @@ extension StatementRunner {
             case .begin:
                 if execution.kind == .finalize { return .finished(self.finalize(execution.script.statementID)) }
                 do { try self.checkSession() } catch { return .finished(.rejection(error)) }
+                if self.lacksDatabase, !self.isInTransaction { throw Engine.notFound(self.database.name) }
                 if execution.kind == .prepare { return .finished(.statement(try self.prepare())) }
                 // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
                 if self.isStateless {
@@ -52,6 +53,7 @@ extension StatementRunner {
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
                 try self.prepareDefinitions(for: statement, on: connection)
+                try self.checkExistence(on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
                     (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
