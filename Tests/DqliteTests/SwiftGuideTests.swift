@@ -115,13 +115,13 @@ struct SwiftGuideTests {
     @Test func parentHasItsChildren() async throws {
         try await self.withDatabase { database in
             try await database.execute("INSERT INTO sale VALUES (7, 1, 499, NULL); INSERT INTO item VALUES (2, 0, '')")
-            struct Sale: Decodable {
+            struct Sale: Decodable, DqliteRecord {
                 var number: Int
                 var price: DqliteMoney
             }
             struct Item: Decodable, DqliteRecord {
                 var id: Int
-                var sales: [Sale]
+                @DqliteChildren var sales: [Sale]
             }
 
             let query: DqliteQuery = """
