@@ -63,6 +63,63 @@ private enum Migrations {
         }
     }
 
+    @Test func backfillReachesEachRowAndKeepsNewerValues() async throws {
+        try await Self.withClient { database in
+            try await database.execute(
+                """
+                CREATE TABLE book (id INTEGER PRIMARY KEY, title TEXT, slug TEXT);
+                WITH n (i) AS (SELECT -5 UNION ALL SELECT i + 1 FROM n LIMIT 2500)
+                INSERT INTO book SELECT i * 7, iif(i = 1, NULL, 'Emma'), iif(i = 2, 'newer', NULL) FROM n
+                """)
+            var last = Int.min
+            while true {
+                let next: DqliteQuery =
+                    "SELECT max(id) FROM (SELECT id FROM book WHERE id > \(last) ORDER BY id LIMIT 1000)"
+                guard let end = try await database.value(next, as: Int?.self) else { break }
+                try await database.execute(
+                    "UPDATE book SET slug = lower(title) WHERE id > \(last) AND id <= \(end) AND slug IS NULL")
+                last = end
+            }
+            let counts: DqliteQuery = "SELECT quote(slug) || count(*) FROM book GROUP BY slug"
+            #expect(
+                try await database.values(counts, as: String.self).collect() == ["NULL1", "'emma'2498", "'newer'1"])
+        }
+    }
+
+    @Test func lateMigrationReachesAllTenants() async throws {
+        try await Self.withClient { database in
+            let all: [DqliteMigration] = Migrations.all.migrations + [.init("0003", sql: "ALTER TABLE book ADD isbn")]
+            let histories: [[Int]] = [[], [0], [0, 1], [0, 2], [0, 1, 2]]
+            var migrations = Migrations.all
+            if let late = migrations.migrations.firstIndex(where: { $0.name == "0002_add_year" }) {
+                migrations.migrations[late].schedule = .whenMissing
+            }
+            for history in histories {
+                let tenant: DqliteClient = try await database.database(
+                    named: "\(history)", migrations: DqliteMigrations(history.map { all[$0] }))
+                for _ in 0..<2 { try await tenant.migrate(DqliteMigrations(migrations.migrations + [all[2]])) }
+                #expect(try await tenant.value("SELECT count(year) + count(isbn) FROM book", as: Int.self) == 0)
+            }
+        }
+    }
+
+    @Test func tenantMigratesAfterItsRowsAreCorrected() async throws {
+        try await Self.withClient { database in
+            let name: String = "tenant-7"
+            try await database.database(named: name, migrations: Migrations.all)
+                .execute("INSERT INTO book (title) VALUES ('seed')")
+            let migrations: DqliteMigrations = DqliteMigrations(
+                Migrations.all.migrations + [.init("0003", sql: "CREATE UNIQUE INDEX title ON book (title)")])
+            let error = await #expect(throws: DqliteError.self) {
+                try await database.existingDatabase(named: name, migrations: migrations)
+            }
+            #expect(error?.isUniqueViolation == true && error?.description.contains(name) == true)
+            let tenant = try await database.existingDatabase(named: name)
+            try await tenant.execute("UPDATE book SET title = title || ' (2)' WHERE rowid = 2")
+            try await tenant.migrate(migrations)
+        }
+    }
+
     @Test func nodeOfATestNeedsLittleDisk() async throws {
         let directory: Mutex<String> = Mutex("")
         try await DqliteTestCluster.with(nodes: 1, migrations: Migrations.all) { configuration in
