@@ -26,6 +26,7 @@ import Testing
             let opening = await #expect(throws: DqliteError.self) {
                 try await main.database(named: "shop", migrations: migrations)
             }
+            await #expect(throws: DqliteError.self) { try await main.database(named: "shop", migrations: migrations) }
             let starting = await #expect(throws: DqliteError.self) {
                 try await DqliteDatabase("shop", on: main, migrations: migrations).run()
             }
@@ -35,6 +36,30 @@ import Testing
                 #expect(error?.canBeRetried == false)
             }
             #expect(runs.withLock { $0 } == 2)
+        }
+    }
+
+    @Test func reindexBeforeAMigrationFailsOnce() async throws {
+        let all: [DqliteMigration] = [
+            DqliteMigration("1", sql: "CREATE TABLE t (n UNIQUE COLLATE own); INSERT INTO t VALUES ('a'), ('b')"),
+            DqliteMigration("2", sql: "INSERT INTO t VALUES ('c')"), DqliteMigration("3", sql: "REINDEX"),
+        ]
+        try await DqliteTestCluster.withDatabases(nodes: 1, migrations: DqliteMigrations([all[0]])) {
+            $0.node.collations = [DqliteCollation("own", version: 1) { $0.lowercased() }]
+        } _: { cluster in
+            try await cluster.database(1).execute(
+                "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500) INSERT INTO t SELECT hex(i) FROM n")
+            let slow: DqliteCollation = DqliteCollation("own", version: 2) { (text: String) -> String in
+                usleep(2000)
+                return text
+            }
+            try await cluster.deploy(configure: {
+                ($0.node.collations, $0.node.storage.maximumTransactionDuration) = ([slow], .seconds(1))
+            })
+            let error = await #expect(throws: DqliteError.self) {
+                try await cluster.database(1).migrate(DqliteMigrations(all))
+            }
+            #expect(error?.description.contains("REINDEX takes too long") == true)
         }
     }
 

@@ -98,9 +98,17 @@ extension DqliteClient {
             do throws(DqliteError) {
                 if precedesReindex, isWaiting, try await self.isLeaderCurrent(until: deadline) {
                     precedesReindex = false
-                    try await self.execute("REINDEX", options: self.options(until: end))
+                    _ = try await self.runOnLeader(&attempts, endingBy: end, progress) {
+                        (session) async throws(DqliteError) in
+                        progress.begin("REINDEX", "Applying a migration")
+                        return try await session.connection.execute("REINDEX", options: self.options(until: end))
+                    }
+                    progress.wait()
                 }
-                return try await self.runNextStepOnLeader(of: plan, &attempts, endingBy: end, progress)
+                return try await self.runOnLeader(&attempts, endingBy: end, progress) {
+                    (session) async throws(DqliteError) in
+                    try await self.runNextStep(of: plan, in: session, until: deadline, endingBy: end, progress)
+                }
             } catch {
                 guard self.awaitsDefinition(error), await attempts.pause(), !Task.isCancelled else { throw error }
                 await self.waitForDefinition(after: error, isFirst: !exchange(&isWaiting, with: true))
@@ -118,16 +126,16 @@ extension DqliteClient {
         return steps.firstIndex { $0.kind != .record && $0.migrations[0].hasReindex } ?? 0 > 0
     }
 
-    private func runNextStepOnLeader(
-        of plan: MigrationPlan, _ attempts: inout Attempts, endingBy end: NIODeadline, _ progress: MigrationProgress
-    ) async throws(DqliteError) -> MigrationPlan.Step? {
-        try await self.retryInSession(&attempts) {
-            (session, attempts) async throws(DqliteError) -> MigrationPlan.Step?? in
+    /// Runs `body` in a session of its own, and again after an error that may pass.
+    private func runOnLeader<Value>(
+        _ attempts: inout Attempts, endingBy end: NIODeadline, _ progress: MigrationProgress,
+        _ body: (MemberConnection.Lease) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        try await self.retryInSession(&attempts) { (session, attempts) async throws(DqliteError) -> Value? in
             do throws(DqliteError) {
-                let step = try await self.runNextStep(
-                    of: plan, in: session, until: attempts.deadline, endingBy: end, progress)
+                let value: Value = try await body(session)
                 await session.connection.close()
-                return .some(step)
+                return .some(value)
             } catch {
                 self.note(error, session.leader)
                 await session.connection.close()

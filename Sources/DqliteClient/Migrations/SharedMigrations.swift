@@ -1,4 +1,5 @@
 import Logging
+import NIOCore
 import Synchronization
 
 /// Applies the migrations of databases that are opened on demand. They run in the client's own task, so they continue
@@ -18,6 +19,9 @@ final class SharedMigrations: Sendable {
 
     /// The waiters, or `nil` after the client has stopped.
     private let waiters = Mutex<Waiters?>([:])
+    /// The jobs that have exceeded a time limit of the node. Without a pause, each request would start one again, and
+    /// block all writes to its database.
+    private let paused: Mutex<[Job: (error: DqliteError, end: NIODeadline)]> = Mutex([:])
     private let queue = AsyncStream.makeStream(of: (Job, DqliteClient).self)
 
     /// Runs the jobs until the task is canceled.
@@ -35,6 +39,15 @@ final class SharedMigrations: Sendable {
             try await client.migrate(job.migrations, within: nil)
         }
         if case .failure = result, Task.isCancelled { return }
+        if case .failure(let error) = result, error.isTooLong {
+            self.paused.withLock { paused in
+                paused[job] = (error, client.now + .hours(1))
+                guard paused.count > Self.limit, let oldest = paused.min(by: { $0.value.end < $1.value.end }) else {
+                    return
+                }
+                paused[oldest.key] = nil
+            }
+        }
         let waiters = self.waiters.withLock { $0?.removeValue(forKey: job) } ?? [:]
         if case .failure(let error) = result {
             client.logger.warning(
@@ -50,6 +63,7 @@ final class SharedMigrations: Sendable {
         let waiter = Completion<Void>()
         let isNew = try self.waiters.withLock { waiters throws(DqliteError) -> Bool in
             guard let count = waiters?.count else { throw LeaderBoard.shutDown }
+            if let pause = self.paused.withLock({ $0[job] }), client.now < pause.end { throw pause.error }
             let isNew = waiters?[job] == nil
             guard !isNew || count < Self.limit else {
                 throw DqliteError(.tooManyRequests, reason: "\(count) databases are being migrated; try again later")
