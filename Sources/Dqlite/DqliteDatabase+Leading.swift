@@ -5,18 +5,18 @@ import ServiceLifecycle
 extension DqliteDatabase {
     /// Runs a closure each time this copy becomes the leader, and cancels it when the leadership ends.
     ///
-    /// ```swift
-    /// try await database.whileLeading {
-    ///     for try await mails in database.observe({ try await $0.unsentMails().collect() }) { try await send(mails) }
-    /// }
-    /// ```
+    /// To work through the rows of a table, use ``runJobs(refreshingEvery:file:line:_:perform:)``, which survives
+    /// errors.
+    ///
     /// The first run waits for the migrations. Writes in the closure wait up to 10 minutes for the write lock or for
     /// space, unless their options have a timeout. After a temporary error of the database, the closure runs again.
     ///
     /// A planned change of the leader, or a graceful shutdown, waits up to ``DqliteConfiguration/handoverTimeout`` for
-    /// the closure to finish the current result of its live queries, or to delete its current row. After a failure or
-    /// a freeze, runs on two copies can overlap, so make the work safe to repeat. On one copy, a run begins only after
-    /// the previous one has returned. `docs/background.md` has the details.
+    /// the closure to finish the current result of its live queries. A loop that is still busy after a second stops at
+    /// its next `execute` of any DELETE, which commits and then throws an error with the code `cancelled`.
+    ///
+    /// After a failure or a freeze, runs on two copies can overlap, so make the work safe to repeat. On one copy, a run
+    /// begins only after the previous one has returned. `docs/background.md` has the details.
     ///
     /// Returns when the task is canceled, a graceful shutdown begins, or the database stops.
     ///
@@ -33,7 +33,9 @@ extension DqliteDatabase {
             do {
                 if try await self.lead(in: term, body) { doneTerm = term }
             } catch {
-                if self.node.leaderWork.term == term { throw error }
+                guard self.node.leaderWork.term == term else { continue }
+                WorkerRun.logEnd(after: error, on: self.client)
+                throw error
             }
         }
     }

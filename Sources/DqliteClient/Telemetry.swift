@@ -84,6 +84,10 @@ final class Telemetry: Sendable {
         }
     }
 
+    func countFailedJob(cause: String) {
+        Counter(label: "dqlite_client_jobs_failed", dimensions: [("cause", cause)], factory: self.factory).increment()
+    }
+
     /// Records only the kind of an error, because messages can contain data.
     private func record(_ error: any Error, of operation: Operation, in span: (any Span)?) {
         let known = error as? DqliteError

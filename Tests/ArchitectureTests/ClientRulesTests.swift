@@ -33,9 +33,11 @@ import Testing
             allowed: ["Attempts.swift", "DqliteClient+LocalReads.swift"],
             replacement: "call DqliteClient.retry or retryInSession instead of writing another loop"),
         Ban(
-            pattern: #"[bB]ackoff\w*\??\.next\("#, example: "backoff.next(using: &random)",
+            pattern: #"[bB]ackoff\w*\??\.next\w*\("#, example: "backoff.next(using: &random)",
             // The search and background work are no calls, and have no deadline.
-            allowed: ["Attempts.swift", "LeaderSearch.swift", "WorkerRun.swift"],
+            allowed: [
+                "Attempts.swift", "JobRunner.swift", "JobSchedule.swift", "LeaderSearch.swift", "WorkerRun.swift",
+            ],
             replacement: "call Attempts.pause from DqliteClient.retry"),
         Ban(
             pattern: #"(?i)(message|problem|reason|description)[?!)]*"#

@@ -1,5 +1,6 @@
 import Dqlite
 import DqliteTesting
+import Logging
 import TestSupport
 import TestTraits
 import Testing
@@ -14,13 +15,10 @@ struct BackgroundGuideClusterTests {
         try await self.outbox.sendOutbox(of: database)
     }
 
-    /// `OutboxClusterTests` runs the first example.
     @Test func pageShowsOnlyExamplesOfTheTests() throws {
         let page = try DocumentationPage("docs/background.md")
-        let files = ["Tests/DqliteTests/Outbox.swift", "Tests/DqliteTests/BackgroundGuideClusterTests.swift"]
-            + ["Tests/DqliteTests/RefreshTests.swift"]
+        let files = ["Tests/DqliteTests/JobTests.swift", "Tests/DqliteTests/BackgroundGuideClusterTests.swift"]
         #expect(try page.examples(missingFrom: files) == [])
-        #expect(try page.examples(missingFrom: [files[0]]).contains(page.examples[0]) == false)
     }
 
     @Test func outboxSurvivesKill() async throws {
@@ -35,9 +33,13 @@ struct BackgroundGuideClusterTests {
     }
 
     @Test func errorOfTheWorkEndsTheStartOfTheCluster() async throws {
+        let log: MessageLog = MessageLog()
         let error = await #expect(throws: DqliteError.self) {
-            try await DqliteTestCluster.withDatabases(running: sendOutbox) { try await $0.waitUntil { _ in false } }
+            try await DqliteTestCluster.withDatabases(logger: Logger(label: "test") { _ in log }, running: sendOutbox) {
+                try await $0.waitUntil { _ in false }
+            }
         }
+        #expect(log.count("An error has ended the work on the leader", "no such table: outbox") > 0)
         #expect(error?.message == "no such table: outbox")
     }
 

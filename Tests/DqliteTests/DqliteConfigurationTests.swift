@@ -102,6 +102,8 @@ import Testing
 /// Records the messages of warnings and errors.
 final class MessageLog: LogHandler {
     let messages = Mutex<[String]>([])
+    /// The same with their metadata.
+    let lines: Mutex<[String]> = Mutex([])
 
     var logLevel: Logger.Level {
         get { .warning }
@@ -116,5 +118,13 @@ final class MessageLog: LogHandler {
         set {}
     }
 
-    func log(event: LogEvent) { self.messages.withLock { $0.append("\(event.message)") } }
+    func log(event: LogEvent) {
+        self.messages.withLock { $0.append("\(event.message)") }
+        self.lines.withLock { $0.append("\(event.message) \(event.metadata ?? [:])") }
+    }
+
+    /// Returns the number of lines that contain all parts.
+    func count(_ parts: String...) -> Int {
+        self.lines.withLock { $0.count { line in parts.allSatisfy { line.contains($0) } } }
+    }
 }

@@ -3,7 +3,7 @@ import DqliteTesting
 import Synchronization
 import TestSupport
 
-/// The outbox of docs/background.md, and a record of what it has sent.
+/// An outbox with `whileLeading`, and a record of what it has sent.
 final class Outbox: Sendable {
     static let migrations = DqliteMigrations([
         DqliteMigration("1", sql: "CREATE TABLE outbox (id INTEGER PRIMARY KEY, text TEXT)")

@@ -20,7 +20,6 @@ struct RefreshTests {
         """
     private static let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: schema)])
 
-    /// The example of docs/background.md.
     private func runJobs(_ database: DqliteDatabase, send: @escaping @Sendable (String) async throws -> Void)
         async throws
     {

@@ -141,9 +141,9 @@ public final class DqliteSnapshot: DqliteQueryable {
 }
 
 extension DqliteRow {
-    fileprivate func hash(into hasher: inout Hasher) {
+    func hash(into hasher: inout Hasher, columns: Int = .max) {
         var walker = RowWalker(self)
-        for _ in 0..<walker.columnCount {
+        for _ in 0..<Swift.min(columns, walker.columnCount) {
             let cell = walker.next()
             hasher.combine(cell.dataType)
             switch cell.content {

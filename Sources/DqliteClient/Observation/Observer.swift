@@ -70,6 +70,15 @@ final class Observer<Value> {
         return value
     }
 
+    /// Waits until a commit changes the pages of the last result, or until `deadline`. Returns even an equal result.
+    func current(afterChangeOr deadline: NIODeadline) async throws -> Value {
+        if self.digest == nil { try await self.prepare() }
+        self.nextRefresh = deadline
+        let (value, summary) = try await self.nextResult(evenIfEqual: true)
+        self.digest = summary.digest
+        return value
+    }
+
     /// Returns `true` if the loop may have changed the rows of the last result. If equal rows have replaced them since,
     /// no run can tell, because the state in between is gone (rule 53).
     private func mayHaveChangedRows() async -> Bool {

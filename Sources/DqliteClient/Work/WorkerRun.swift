@@ -17,8 +17,10 @@ package final class WorkerRun: Sendable {
 
     private struct State {
         var phase = Phase.running
-        /// The loops that are handling a result, with their tasks.
+        /// The loops that are handling a result, with their tasks if a DELETE may stop them.
         var loops: [ObjectIdentifier: Int?] = [:]
+        /// Whether the run belongs to a ``JobRunner``, so that only jobs count as loops.
+        var hasJobs: Bool = false
         /// The actions that wait until a finishing run is over.
         var deferred: [@Sendable () -> Void] = []
     }
@@ -27,7 +29,7 @@ package final class WorkerRun: Sendable {
     /// The default timeout of a write. By default, no transaction can hold the write lock for longer.
     private static let writeTimeout = Duration.seconds(600)
     /// The pause before the closure runs again after a write has found no space. Each run may repeat a side effect.
-    private static let pauseWithoutSpace = Duration.seconds(60)
+    static let pauseWithoutSpace = Duration.seconds(60)
     /// The same after the leader has lacked a definition.
     private static let pauseWithoutDefinition = Duration.seconds(5)
 
@@ -53,7 +55,18 @@ package final class WorkerRun: Sendable {
     private var phase: Phase { self.state.withLock { $0.phase } }
     private var isEnding: Bool { Task.isCancelled || self.phase != .running }
 
+    /// Describes an error for the log. The application's own errors can contain its data, so this gives their type.
+    static func describe(_ error: any Error) -> String {
+        error is DqliteError || error is DqliteDecodingError ? "\(error)" : String(reflecting: type(of: error))
+    }
+
     // MARK: For the owner
+
+    package static func logEnd(after error: any Error, on client: DqliteClient) {
+        client.logger.error(
+            "An error has ended the work on the leader",
+            metadata: ["dqlite.database": "\(client.configuration.database)", "error": "\(self.describe(error))"])
+    }
 
     /// Runs the closure, again after each temporary error. Cancels it when a finishing run is idle. Call this once.
     ///
@@ -147,7 +160,16 @@ package final class WorkerRun: Sendable {
 
     /// Records that the current task handles a result. In a finishing run, waits until the task is canceled instead.
     func beginResult(of loop: ObjectIdentifier) async {
-        let task = ReaderTask.current
+        if !self.state.withLock({ $0.hasJobs }) { await self.begin(loop, in: ReaderTask.current) }
+    }
+
+    /// Does the same for a job, which neither its DELETE statements nor its own live queries stop.
+    func beginJob(of loop: ObjectIdentifier) async {
+        self.state.withLock { $0.hasJobs = true }
+        await self.begin(loop, in: nil)
+    }
+
+    private func begin(_ loop: ObjectIdentifier, in task: Int?) async {
         let hasBegun = self.change { state in
             if state.phase == .running { state.loops.updateValue(task, forKey: loop) }
             return state.phase == .running

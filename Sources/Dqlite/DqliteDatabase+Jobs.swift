@@ -1,0 +1,67 @@
+public import DqliteClient
+
+extension DqliteDatabase {
+    /// Runs a closure for each row of a query, one row at a time, while this instance is the leader.
+    ///
+    /// ```swift
+    /// try await database.runJobs { snapshot, limit in
+    ///     try await snapshot.dueMails(limit: limit)
+    /// } perform: { mail in
+    ///     try await send(mail)
+    ///     try await database.deleteMail(id: mail.id)
+    /// }
+    /// ```
+    /// If a row cannot be decoded, or a closure throws, that is logged, counted, and retried with backoff. The other
+    /// rows go on, unless 1,000 failed rows precede them.
+    ///
+    /// A planned change of the leader waits up to ``DqliteConfiguration/handoverTimeout`` for the current job. After a
+    /// failure, a job can run twice, so make it safe to repeat. `docs/background.md` has the details.
+    ///
+    /// Returns when the task is canceled, a graceful shutdown begins, or the database stops.
+    ///
+    /// - Parameters:
+    ///   - interval: The time after which the query runs again without a commit, to find rows that have become due.
+    ///   - file: The caller's file, for the log.
+    ///   - line: The caller's line, for the log.
+    ///   - query: Selects the rows that are due, with their ID as the first column, and with the given `LIMIT`.
+    ///   - perform: Does a job, and then deletes its row or changes it so that it is no longer due.
+    /// - Throws: The error of ``run()`` if the database cannot start, or an error if the interval is not positive.
+    public func runJobs<Job>(
+        refreshingEvery interval: Duration = .seconds(1), file: String = #fileID, line: Int = #line,
+        _ query: @escaping @Sendable (DqliteSnapshot, _ limit: Int) async throws -> DqliteDecodedRowSequence<Job>,
+        perform: @escaping @Sendable (Job) async throws -> Void
+    ) async throws {
+        let runner: JobRunner<Job> = try JobRunner(
+            on: self.client, interval: interval, file: file, line: line, query: query)
+        try await self.whileLeading { await runner.run(perform) }
+    }
+
+    /// Runs the jobs of several databases, such as one for each tenant. The databases run concurrently, and one that
+    /// cannot be opened or migrated is retried with backoff. See ``runJobs(refreshingEvery:file:line:_:perform:)``.
+    ///
+    /// - Parameters:
+    ///   - names: A live query on this database for the names of the others. If a name disappears, its job is canceled.
+    ///   - migrations: The migrations of the other databases.
+    ///   - interval: The time after which the query runs again without a commit, in each database.
+    ///   - file: The caller's file, for the log.
+    ///   - line: The caller's line, for the log.
+    ///   - query: Selects the rows that are due, with their ID as the first column, and with the given `LIMIT`.
+    ///   - perform: Does a job, and then deletes or changes its row in the given database.
+    public func runJobs<Job>(
+        inDatabases names: DqliteQuery, migrations: DqliteMigrations, refreshingEvery interval: Duration = .seconds(1),
+        file: String = #fileID, line: Int = #line,
+        _ query: @escaping @Sendable (DqliteSnapshot, _ limit: Int) async throws -> DqliteDecodedRowSequence<Job>,
+        perform: @escaping @Sendable (Job, DqliteDatabase) async throws -> Void
+    ) async throws {
+        let runner: JobRunner<Job> = try JobRunner(
+            on: self.client, interval: interval, file: file, line: line, query: query)
+        try await self.whileLeading {
+            await runner.run(inDatabases: names) { name in
+                let other: DqliteDatabase = try await self.database(
+                    named: name, migrations: migrations, file: file, line: line)
+                let performInOther: @Sendable (Job) async throws -> Void = { try await perform($0, other) }
+                return (other.client, performInOther)
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import Logging
+import NIOCore
+import Synchronization
+
+extension JobRunner {
+    /// Runs the jobs of each database for as long as a live query returns its name.
+    package func run(inDatabases names: DqliteQuery, open: @escaping @Sendable (String) async throws -> Target) async {
+        let (main, list): (String, DatabaseList) = (self.client.configuration.database, DatabaseList(self.client))
+        await withDiscardingTaskGroup { group in
+            await self.retrying(in: main) { backoff in
+                for try await rows in self.client.observe(names, file: self.file, line: self.line) {
+                    backoff = .ofJobs
+                    var listed: Set<[UInt8]> = []
+                    for row in rows {
+                        do {
+                            listed.insert(Array(try row.decode(String.self, file: self.file, line: self.line).utf8))
+                        } catch {
+                            self.report(.query, error, in: main)
+                        }
+                    }
+                    for name in list.replace(with: listed) { group.addTask { await self.run(name, in: list, open) } }
+                }
+            }
+            group.cancelAll()
+        }
+    }
+
+    private func run(
+        _ bytes: [UInt8], in list: DatabaseList, _ open: @escaping @Sendable (String) async throws -> Target
+    ) async {
+        let name: String = String(decoding: bytes, as: UTF8.self)
+        while !Task.isCancelled, let removal = list.nextRemoval(of: bytes) {
+            await withDiscardingTaskGroup { group in
+                group.addTask { await self.run(in: name, taking: list.openings, open) }
+                _ = await removal.wait(onCancel: {})
+                group.cancelAll()
+            }
+        }
+    }
+
+    private func run(in name: String, taking turns: Turns, _ open: (String) async throws -> Target) async {
+        var (pause, wasMissing): (Duration, Bool) = (.zero, false)
+        await self.run(in: name) {
+            while true {
+                await self.client.board.eventLoop.wait(for: exchange(&pause, with: .zero))
+                try Task.checkCancellation()
+                try await turns.take(until: .distantFuture)
+                defer { turns.release() }
+                let start: NIODeadline = self.client.now
+                do {
+                    return try await open(name)
+                } catch let error as DqliteError where error.server?.extendedResultCode == 1002 {
+                    // A database that does not exist yet has no jobs.
+                    pause = .seconds(5)
+                    guard !exchange(&wasMissing, with: true) else { continue }
+                    self.client.logger.notice("Waiting for a database to be created", metadata: self.metadata(name))
+                } catch let error as DqliteError where error.reaction(of: .work) == .fail {
+                    // Each attempt of a migration blocks the writes to its database.
+                    pause = Duration(self.client.now - start) * 10
+                    throw error
+                }
+            }
+        }
+    }
+}
+
+/// Gives each listed database one task, even if its name returns before that task has ended. Names are bytes.
+private final class DatabaseList: Sendable {
+    private let state: Mutex<(listed: Set<[UInt8]>, tasks: [[UInt8]: Completion<Void>])> = Mutex(([], [:]))
+    /// Limits the databases that are being opened, so that their migrations leave room for those of requests.
+    let openings: Turns
+
+    init(_ client: DqliteClient) { self.openings = Turns(limit: 16, eventLoop: client.board.eventLoop) }
+
+    /// Returns the names that need a new task.
+    func replace(with names: Set<[UInt8]>) -> Set<[UInt8]> {
+        let (new, removals): (Set<[UInt8]>, [Completion<Void>]) = self.state.withLock { state in
+            let new: Set<[UInt8]> = names.subtracting(state.tasks.keys)
+            for name in new { state.tasks[name] = Completion() }
+            state.listed = names
+            return (new, state.tasks.filter { !names.contains($0.key) }.map(\.value))
+        }
+        for removal in removals { removal.complete(.success(())) }
+        return new
+    }
+
+    /// Returns a signal for the removal of a name, or `nil` if it is not listed. Its task must then end.
+    func nextRemoval(of name: [UInt8]) -> Completion<Void>? {
+        self.state.withLock { state in
+            state.tasks[name] = state.listed.contains(name) ? Completion() : nil
+            return state.tasks[name]
+        }
+    }
+}

@@ -1,0 +1,135 @@
+import Logging
+import NIOCore
+import Synchronization
+
+/// Runs a closure for each row of a query, inside a ``WorkerRun``. No error of the application ends it (rule 56).
+package struct JobRunner<Job>: Sendable {
+    package typealias Query = @Sendable (DqliteSnapshot, Int) async throws -> DqliteDecodedRowSequence<Job>
+    /// A database, and the closure for its rows.
+    package typealias Target = (client: DqliteClient, perform: @Sendable (Job) async throws -> Void)
+    private typealias Rows = (rows: [DqliteRow], sequence: DqliteDecodedRowSequence<Job>)
+
+    enum Cause: String {
+        case query, decoding, closure, unchanged
+    }
+
+    /// The time to wait for the report of a job's own commit. A run without a report needs a new session.
+    private static var reportDelay: TimeAmount { .milliseconds(10) }
+    /// The shortest wait for a retry, so that many rows that cannot be decoded share one run of the query.
+    private static var retryDelay: TimeAmount { .milliseconds(250) }
+
+    let client: DqliteClient
+    let file: String
+    let line: Int
+    private let interval: TimeAmount
+    private let query: Query
+
+    package init(on client: DqliteClient, interval: Duration, file: String, line: Int, query: @escaping Query) throws {
+        guard interval > .zero else {
+            throw DqliteError(
+                .invalidConfiguration, reason: "refreshingEvery must be positive, not \(interval)", file: file,
+                line: line)
+        }
+        (self.client, self.file, self.line) = (client, file, line)
+        self.interval = TimeAmount(clamping: interval)
+        self.query = query
+    }
+
+    /// Runs the jobs of the client's own database until the task is canceled.
+    package func run(_ perform: @escaping @Sendable (Job) async throws -> Void) async {
+        await self.run(in: self.client.configuration.database) { (self.client, perform) }
+    }
+
+    /// Runs the jobs of one database until the task is canceled. Calls `open` again after the query has failed.
+    func run(in name: String, open: () async throws -> Target) async {
+        var schedule: JobSchedule = JobSchedule()
+        await self.retrying(in: name) { backoff in
+            let target: Target = try await open()
+            let limit: Atomic<Int> = Atomic(schedule.limit)
+            let observer: Observer<Rows> = Observer(
+                target.client.observe(file: self.file, line: self.line) { snapshot in
+                    let jobs: DqliteDecodedRowSequence<Job> = try await self.query(
+                        snapshot, limit.load(ordering: .relaxed))
+                    return (try await jobs.rows.collect(), jobs)
+                })
+            var (deadline, wasFull): (NIODeadline, Bool) = (.distantPast, false)
+            while !Task.isCancelled {
+                let result: Rows = try await observer.current(afterChangeOr: deadline)
+                backoff = .ofJobs
+                if !schedule.update(result.rows, at: self.client.now) { self.report(.unchanged, nil, in: name) }
+                if !exchange(&wasFull, with: schedule.isFull), wasFull {
+                    self.client.logger.error(
+                        "Too many jobs have failed; the jobs behind them wait", metadata: self.metadata(name))
+                }
+                deadline = try await self.runNext(of: &schedule, result.sequence, target, ObjectIdentifier(observer))
+                // The result may have been full of failed rows.
+                if limit.exchange(schedule.limit, ordering: .relaxed) < schedule.limit { deadline = self.client.now }
+            }
+        }
+    }
+
+    /// Runs at most one job, because it may change the other rows. Returns the time at which to read them again.
+    private func runNext(
+        of schedule: inout JobSchedule, _ sequence: DqliteDecodedRowSequence<Job>, _ target: Target,
+        _ loop: ObjectIdentifier
+    ) async throws -> NIODeadline {
+        let (name, start): (String, NIODeadline) = (target.client.configuration.database, self.client.now)
+        for (key, row) in schedule.candidates(at: start) {
+            let job: Job
+            do { job = try sequence.decode(row) } catch {
+                self.report(.decoding, error, in: name)
+                schedule.postpone(key, at: start)
+                continue
+            }
+            var succeeded: Bool = false
+            do {
+                let run: WorkerRun? = WorkerRun.current(for: self.client)
+                await run?.beginJob(of: loop)
+                defer { run?.endResult(of: loop) }
+                try Task.checkCancellation()
+                try await target.perform(job)
+                succeeded = true
+            } catch {
+                try Task.checkCancellation()
+                self.report(.closure, error, in: name)
+                // The other jobs would also have their effects, and then fail to record that.
+                if (error as? DqliteError)?.reaction(of: .work) == .waitForSpace {
+                    await self.client.board.eventLoop.wait(for: WorkerRun.pauseWithoutSpace)
+                }
+            }
+            schedule.record(key, row, succeeded: succeeded, from: start, to: self.client.now)
+            return self.client.now + Self.reportDelay
+        }
+        return min(max(schedule.nextRetry, self.client.now + Self.retryDelay), self.client.now + self.interval)
+    }
+
+    /// Calls `body` until it returns, the task is canceled, or the client stops. `body` may reset the backoff.
+    func retrying(in name: String, _ body: (inout Backoff) async throws -> Void) async {
+        var backoff: Backoff = .ofJobs
+        while !Task.isCancelled {
+            do { return try await body(&backoff) } catch {
+                if Task.isCancelled || (error as? DqliteError)?.code == .clientIsShutDown { return }
+                self.report(.query, error, in: name)
+                await self.client.board.eventLoop.wait(for: backoff.nextPause())
+            }
+        }
+    }
+
+    func report(_ cause: Cause, _ error: (any Error)?, in name: String) {
+        self.client.dialer.telemetry?.countFailedJob(cause: cause.rawValue)
+        var metadata: Logger.Metadata = self.metadata(name)
+        metadata["error"] = error.map { .string(WorkerRun.describe($0)) }
+        let message: Logger.Message =
+            switch cause {
+            case .query: "Cannot read the jobs of a database; trying again later"
+            case .decoding: "Cannot decode a job; trying again later"
+            case .closure: "A job has failed; trying again later"
+            case .unchanged: "A job has neither deleted nor changed its row; running it again later"
+            }
+        self.client.logger.warning(message, metadata: metadata)
+    }
+
+    func metadata(_ name: String) -> Logger.Metadata {
+        ["dqlite.database": "\(name)", "dqlite.caller": "\(self.file):\(self.line)"]
+    }
+}
