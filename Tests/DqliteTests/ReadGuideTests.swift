@@ -8,9 +8,10 @@ import Testing
 /// Runs the examples of docs/reads.md. They are not formatted, because their lines must be those of the page.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ReadGuideTests {
-    @Test func pageShowsOnlyExamplesOfThisFile() throws {
+    @Test func pageShowsOnlyExamplesOfTheTests() throws {
         let page = try DocumentationPage("docs/reads.md")
-        #expect(try page.examples(missingFrom: ["Tests/DqliteTests/ReadGuideTests.swift"]) == [])
+        let files: [String] = ["ReadGuideTests", "FeedTests", "PageCursorTests"].map { "Tests/DqliteTests/\($0).swift" }
+        #expect(try page.examples(missingFrom: files) == [])
     }
 
     @Test func examplesWork() async throws {

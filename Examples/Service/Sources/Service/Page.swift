@@ -5,15 +5,17 @@ import Hummingbird
 import ServiceLifecycle
 
 /// Adds a page with the newest bookmarks, and the server-sent events that keep it current.
-func addPage(to router: Router<BasicRequestContext>, _ database: DqliteDatabase) {
+func addPage(to router: Router<BasicRequestContext>, _ database: DqliteDatabase, _ feed: Feed) {
     router.get("/") { _, _ in
         Response(
             status: .ok, headers: [.contentType: "text/html; charset=utf-8"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: PackageResources.index_html)))
     }
     router.get("events") { request, _ in
-        // If this copy is cut off from the cluster, the observation throws, which closes the connection.
-        let results = database.observe { try await $0.recentBookmarks(count: 20).collect() }.map { try event($0) }
+        // If this copy is cut off from the cluster, the feed throws, which closes the connection.
+        let results = feed.changes(in: "bookmarks").map { _ in
+            try await event(database.reading(.local).recentBookmarks(count: 20).collect())
+        }
         // Pings let both sides notice a connection that has failed silently.
         let pings = AsyncTimerSequence.repeating(every: .seconds(5)).map { _ in "event: ping\ndata:\n\n" }
         let body = ResponseBody { writer in

@@ -15,9 +15,10 @@ import Hummingbird
         let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
         let port = ProcessInfo.processInfo.environment["PORT"] ?? "8080"
         guard let port = UInt16(port) else { fail("PORT must be a number up to 65535, not \"\(port)\"") }
+        let feed: Feed = Feed(database)
         var app = Application(
-            router: routes(database), configuration: .init(address: .hostname("127.0.0.1", port: Int(port))))
-        app.addServices(database)
+            router: routes(database, feed), configuration: .init(address: .hostname("127.0.0.1", port: Int(port))))
+        app.addServices(database, feed)
         app.beforeServerStarts { try await database.waitUntilReady() }
         do { try await app.runService() } catch { fail("\(error)") }
     }
@@ -30,10 +31,10 @@ import Hummingbird
 
 extension Bookmark: ResponseEncodable {}
 
-func routes(_ database: DqliteDatabase) -> Router<BasicRequestContext> {
+func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestContext> {
     let router = Router()
     router.add(middleware: ReadTokenCookie(database: database))
-    addPage(to: router, database)
+    addPage(to: router, database, feed)
     router.get("health") { _, _ -> HTTPResponse.Status in await database.isReady ? .ok : .serviceUnavailable }
     router.get("leading") { _, _ in "\(database.status?.isServing ?? false)" }
     // Reads this copy's own data, which lags by at most a second and has the client's own writes.
