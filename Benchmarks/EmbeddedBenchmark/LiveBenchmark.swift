@@ -18,6 +18,8 @@ struct LiveBenchmark {
         case observers
         /// Inserts beside observers of the same table.
         case inboxes
+        /// Inserts with and without the subscribers of a feed.
+        case feed
         /// More transactions than the copies can run.
         case overload
     }
@@ -55,6 +57,7 @@ struct LiveBenchmark {
             case .latency: try await benchmark.compareLatency()
             case .observers: try await benchmark.compareInserts()
             case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
+            case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(turns)
             case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }
