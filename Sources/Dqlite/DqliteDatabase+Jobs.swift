@@ -57,7 +57,7 @@ extension DqliteDatabase {
             on: self.client, interval: interval, file: file, line: line, query: query)
         try await self.whileLeading {
             await runner.run(inDatabases: names) { name in
-                let other: DqliteDatabase = try await self.database(
+                let other: DqliteDatabase = try await self.existingDatabase(
                     named: name, migrations: migrations, file: file, line: line)
                 let performInOther: @Sendable (Job) async throws -> Void = { try await perform($0, other) }
                 return (other.client, performInOther)

@@ -49,7 +49,7 @@ extension JobRunner {
                 let start: NIODeadline = self.client.now
                 do {
                     return try await open(name)
-                } catch let error as DqliteError where error.server?.extendedResultCode == 1002 {
+                } catch let error as DqliteError where error.isDatabaseMissing {
                     // A database that does not exist yet has no jobs.
                     pause = .seconds(5)
                     guard !exchange(&wasMissing, with: true) else { continue }
