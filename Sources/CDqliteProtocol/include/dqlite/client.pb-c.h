@@ -224,7 +224,8 @@ struct  Dqlite__OpenRequest
   ProtobufCMessage base;
   /*
    * A plain file name, or `file:NAME?key=value&…` with SQLite URI parameters. Nodes accept `mode=ro`, `mode=rw`,
-   * `mode=rwc`, and `cache=private`, and reject all other parameters.
+   * `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`, which
+   * older nodes reject, statements fail with Failure 1002 while the database is missing, empty, or deleted.
    */
   char *name;
   /*

@@ -6,7 +6,8 @@ public import DqliteWire
 /// create it. The first committed transaction does.
 public struct OpenRequest: Hashable, Sendable {
     /// A plain file name, or `file:NAME?key=value&…` with SQLite URI parameters. Nodes accept `mode=ro`, `mode=rw`,
-    /// `mode=rwc`, and `cache=private`, and reject all other parameters.
+    /// `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`, which
+    /// older nodes reject, statements fail with Failure 1002 while the database is missing, empty, or deleted.
     public var name: String
     /// Ignored.
     public var flags: UInt64
