@@ -22,6 +22,8 @@ import Testing
         "WITH page AS (SELECT * FROM book) SELECT * FROM page, author WHERE author.id = page.author",
         "SELECT * FROM author LEFT JOIN (book JOIN stock ON stock.id = book.id) ON book.author = author.id",
         "SELECT * FROM author, (SELECT max(id) AS id FROM book)",
+        "SELECT * FROM (SELECT max(\"title\") FROM book)",
+        "SELECT \"title\" FROM book WHERE \"title\" = \"Persuasion\"",
         "SELECT *, * FROM book ORDER BY title",
         "SELECT id IS DISTINCT FROM 1 AS differs, * FROM book",
         "INSERT INTO computed VALUES (1, 'a'), (2, 'b') RETURNING *",
@@ -36,6 +38,22 @@ import Testing
             let (found, expected) = (try sample.rows(text), try sample.rows(sql))
             #expect(found == expected && !expected.isEmpty && !text.contains("*"), "\(text)")
         }
+    }
+
+    @Test(
+        arguments: ["plan", "two words", "true"],
+        ["SELECT * FROM a", "DELETE FROM a RETURNING *", "DELETE FROM a WHERE \"@\" NOTNULL RETURNING id"])
+    func renamedColumnDoesNotBecomeAConstant(_ name: String, _ sql: String) throws {
+        var (database, log): (Database, Diagnostics) = (Database(), Diagnostics())
+        try database.run("CREATE TABLE a (id INTEGER, [\(name)] TEXT)")
+        let function: QueryFunction = try QueryAnalyzer(
+            database: database, schema: Schema(database, types: TypeMap()), .fifth
+        )
+        .function(for: SampleSchema().query(sql.replacing("@", with: name)), &log)
+        let sent: String = try #require(RewriteCheck.sent(function.pieces)).numbered()
+        try database.run(sent)
+        try database.run("ALTER TABLE a RENAME [\(name)] TO other")
+        #expect(throws: SQLError.self) { try database.run(sent) }
     }
 
     /// The function has single spaces, which would rename the column, and turn the reference to it into a string.

@@ -71,7 +71,8 @@ struct RebuildLosses {
                 file, offset,
                 "this migration replaces \(object.table), which loses the \(object.kind.rawValue) "
                     + "\(object.name); create it again, in a new migration if this one was applied; "
-                    + "if this is intended, add \"dropped: \(ColumnExpansion.quoted(object.name))\" to queries.conf")
+                    + "if this is intended, add \"dropped: \(ColumnExpansion.quoted(object.name, in: "\""))\" "
+                    + "to queries.conf")
         }
     }
 

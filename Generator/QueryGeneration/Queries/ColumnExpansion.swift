@@ -177,16 +177,17 @@ struct ColumnExpansion {
         return tables.isEmpty ? "" : "WITH RECURSIVE " + tables.map(\.text).joined(separator: ", ") + " "
     }
 
-    /// Returns a name as SQL, with quotes if it needs them.
-    static func quoted(_ name: String) -> String {
+    /// Returns a name as SQL, with quotes if it needs them. In double quotes, a name would become a string when a
+    /// migration renames its column, so use those only for `queries.conf`.
+    static func quoted(_ name: String, in quote: Unicode.Scalar = "`") -> String {
         let isPlain = name.utf8.allSatisfy { byte in
             byte == 95 || (byte >= 97 && byte <= 122) || (byte >= 65 && byte <= 90) || (byte >= 48 && byte <= 57)
         }
-        if isPlain, let first = name.utf8.first, first > 57,
+        if isPlain, let first = name.utf8.first, first > 57, !["true", "false"].contains(name.lowercased()),
             sqlite3_keyword_check(name, Int32(name.utf8.count)) == 0
         {
             return name
         }
-        return name.enclosed(in: "\"")
+        return name.enclosed(in: quote)
     }
 }

@@ -12,13 +12,13 @@ struct FunctionInference {
         try self.checkKind(query)
         try SQLCMacros.check(query.sql)
         let original = try self.prepare(query)
-        try QuotedNames(sql: query.sql, schema: self.schema, database: self.database).check(&diagnostics)
+        let quoted: Set<Int> = try QuotedNames(sql: query.sql, schema: self.schema, database: self.database).check(
+            &diagnostics)
         try self.checkCommand(query, original, &diagnostics)
         let numbers = try ParameterNumbers(query)
         let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
         let edits = try expansion.edits()
-        let expanded = SQLRewriter(query, numbers, edits: edits)
-        let text = expanded.plainText
+        let text = SQLRewriter(query, numbers, edits: edits).plainText
         let disagreement = Mistake(
             edits.first?.range.lowerBound ?? query.sql.offset(0),
             "cannot show that the generated SQL means the same as this statement; list the columns by name, and name "
@@ -36,9 +36,16 @@ struct FunctionInference {
         if query.command == .lastid, let table = expansion.target()?.table {
             id = try InsertedID(query, table, self.schema, self.database, &diagnostics)
         }
-        let pieces = expanded.pieces(parameters, suffix: id?.returning ?? "")
+        let suffix: String = id?.returning ?? ""
+        func rewrite(_ edits: [ColumnExpansion.Edit], _ names: Set<Int>) -> [QueryFunction.Piece] {
+            SQLRewriter(query, numbers, edits: edits, names: names).pieces(parameters, suffix: suffix)
+        }
         let check = RewriteCheck(query: query, numbers: numbers, expansion: expansion)
-        guard check.agrees(with: pieces, suffix: id?.returning ?? "") else { throw disagreement }
+        // The quotes must stay if they are part of a column's name, as in `SELECT * FROM (SELECT max("key") FROM t)`.
+        guard let names = [quoted, []].first(where: { check.agrees(with: rewrite(edits, $0), suffix: suffix) }) else {
+            throw disagreement
+        }
+        let pieces: [QueryFunction.Piece] = rewrite(edits, names)
         let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
         let isReleased =
             self.keepsReleasedForm(of: query) && !columns.hasDuplicates && columns.list.count == types.count

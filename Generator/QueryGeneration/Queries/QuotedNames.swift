@@ -7,9 +7,12 @@ struct QuotedNames {
 
     /// Rejects an unknown name. If it stands where a value is expected and resembles no column, it is probably meant as
     /// a string, and causes only a warning.
-    func check(_ diagnostics: inout Diagnostics) throws(Mistake) {
+    ///
+    /// - Returns: The tokens in double quotes that refer to a name.
+    func check(_ diagnostics: inout Diagnostics) throws(Mistake) -> Set<Int> {
         let quoted = self.sql.tokens.indices.filter { self.sql.file.bytes[self.sql.offset($0)] == UInt8(ascii: "\"") }
-        guard !quoted.isEmpty, !self.areNames(quoted) else { return }
+        var names: Set<Int> = Set(quoted.filter { !self.sql.isWord($0 - 1, "AS") })
+        guard !quoted.isEmpty, !self.areNames(quoted) else { return names }
         let tables = self.schema.tables.filter { self.sql.firstName($0.name) != nil }
         let columns = tables.flatMap(\.columns).map { self.schema.columns[$0].name }
         for token in quoted where !self.areNames([token]) {
@@ -24,7 +27,9 @@ struct QuotedNames {
                 "no such column: \(name); SQLite reads it as a string, "
                     + "so write \(Schema.quoted(name)) if that is intended"
             )
+            names.remove(token)
         }
+        return names
     }
 
     /// Returns `true` if the statement is still valid with some tokens in backticks, which never enclose a string.

@@ -11,7 +11,8 @@ struct SQLRewriter {
     private let sql: SQLText
     private let parts: [Part]
 
-    init(_ query: Query, _ numbers: ParameterNumbers, edits: [ColumnExpansion.Edit]) {
+    /// - Parameter names: The tokens to put in backticks, so that no migration can turn them into strings.
+    init(_ query: Query, _ numbers: ParameterNumbers, edits: [ColumnExpansion.Edit], names: Set<Int> = []) {
         let sql = query.sql
         self.sql = sql
         let file = sql.file
@@ -38,7 +39,8 @@ struct SQLRewriter {
                     space = ""
                 }
                 let number = numbers.isRenumbered ? numbers.indexes[index].map { "?\($0 + 1)" } : nil
-                parts.append(Part(space: space, text: number ?? file.text(token.range), token: index))
+                let name: String? = names.contains(index) ? sql.name(index)?.enclosed(in: "`") : nil
+                parts.append(Part(space: space, text: number ?? name ?? file.text(token.range), token: index))
             }
             end = token.range.upperBound
         }

@@ -188,6 +188,6 @@ struct TableRows {
         Mistake(
             offset,
             "\(row.type) is the struct of \(row.table.name), and also another type; rename one of them, as with "
-                + "\"table: \(ColumnExpansion.quoted(row.table.name)) NAME\" in queries.conf")
+                + "\"table: \(ColumnExpansion.quoted(row.table.name, in: "\"")) NAME\" in queries.conf")
     }
 }

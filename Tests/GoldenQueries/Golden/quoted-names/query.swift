@@ -30,7 +30,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<QuotedNamesRow> {
         let query = DqliteQuery(
             unsafeSQL: """
-                SELECT "title", [price], `pages` FROM "book" WHERE "title" = 'it''s' OR title = '""\"' OR title = '\\'
+                SELECT `title`, [price], `pages` FROM `book` WHERE `title` = 'it''s' OR title = '""\"' OR title = '\\'
                 """, isReadOnly: true)
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -42,7 +42,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[QuotedNamesRow]> {
         let query = DqliteQuery(
             unsafeSQL: """
-                SELECT "title", [price], `pages` FROM "book" WHERE "title" = 'it''s' OR title = '""\"' OR title = '\\'
+                SELECT `title`, [price], `pages` FROM `book` WHERE `title` = 'it''s' OR title = '""\"' OR title = '\\'
                 """, isReadOnly: true)
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }

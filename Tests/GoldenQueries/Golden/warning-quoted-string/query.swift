@@ -9,7 +9,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<String> {
         let query = DqliteQuery(
             unsafeSQL: """
-                SELECT "name" FROM author WHERE "country" = "France" OR name IN ("1", "it's")
+                SELECT `name` FROM author WHERE `country` = "France" OR name IN ("1", "it's")
                 """, isReadOnly: true)
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -21,7 +21,7 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[String]> {
         let query = DqliteQuery(
             unsafeSQL: """
-                SELECT "name" FROM author WHERE "country" = "France" OR name IN ("1", "it's")
+                SELECT `name` FROM author WHERE `country` = "France" OR name IN ("1", "it's")
                 """, isReadOnly: true)
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
