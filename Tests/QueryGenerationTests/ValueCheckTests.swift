@@ -9,7 +9,7 @@ import Testing
         CREATE TABLE t (
             id INTEGER PRIMARY KEY, n INTEGER NOT NULL, rate REAL, day DATE, plain DATETIME, iso TEXT,
             ms INTEGER UNIQUE, s INTEGER, price INTEGER, old INTEGER,
-            state TEXT CHECK (state IN ('open', 'paid')), a UUID, b BLOB);
+            state TEXT CHECK (state IN ('open', 'paid')), a UUID, b BLOB, info JSON);
         CREATE TABLE d (up DATE UNIQUE, down DATE, UNIQUE (down DESC));
         CREATE TABLE k (at DATETIME NOT NULL PRIMARY KEY, level INTEGER CHECK (level IN (-1, 2)))
         """
@@ -59,6 +59,13 @@ import Testing
         ("form", "SELECT id FROM t WHERE CURRENT_TIMESTAMP > day"),
         ("form", "SELECT up FROM d WHERE up >= datetime('now')"),
         ("form", "SELECT up FROM d WHERE down >= datetime('now')"),
+        ("form", "UPDATE t SET day = day + :n RETURNING id"),
+        ("form", "SELECT :today - day FROM t"),
+        ("form", "SELECT id FROM t WHERE CURRENT_TIMESTAMP - plain > 7"),
+        ("fraction", "UPDATE t SET price = price + 5.00 RETURNING id"),
+        ("fraction", "SELECT id FROM t WHERE price > '20.00'"),
+        ("fraction", "UPDATE t SET info = json_set(info, '$.fee', info ->> 'fee' + :more) RETURNING id"),
+        ("fraction", "SELECT n FROM t GROUP BY n HAVING sum(json_extract(info, '$.fee')) > :least"),
         ("fraction", "SELECT id FROM t WHERE price > 19.99"),
         ("fraction", "SELECT id FROM t WHERE price + old BETWEEN 0 AND 19.99"),
         ("fraction", "UPDATE t SET price = '19.99' RETURNING id"),
@@ -116,6 +123,8 @@ import Testing
         "UPDATE t SET n = CASE WHEN :x THEN 1 END RETURNING id",
         "SELECT id FROM t WHERE coalesce(state, 'none') = 'none' OR state IN ('open', 'paid') OR state > 'a'",
         "SELECT at FROM k WHERE level = '-1'",
+        "UPDATE t SET day = date(day, :n || ' days'), n = strftime('%Y', day) + 1 WHERE price > 0.0 RETURNING id",
+        "-- param: more Int\nSELECT info ->> 'visits' + :more FROM t WHERE info ->> 'name' = :name",
         "SELECT id FROM t WHERE n ORDER BY CASE :sort WHEN 'n' THEN n END, n = :n LIMIT :a, :b",
     ])
     func rightStatementIsSilent(_ sql: String) { #expect(self.generate(sql, defaults: 4).messages == []) }
@@ -124,6 +133,14 @@ import Testing
     func adviceForWholeUnitsConvertsThem(_ value: String, _ advice: String) {
         let messages: [String] = self.generate("UPDATE t SET price = \(value) RETURNING id", defaults: 4).messages
         #expect(messages.map { $0.contains(advice) } == [true], "\(messages)")
+    }
+
+    @Test(arguments: [("DECIMAL(10, 2)", 1), ("numeric", 1), ("DECIMAL(10,0)", 0), ("NUMERIC(12)", 0), ("BIGINT", 0)])
+    func centsInAColumnWithDecimalsCauseAWarning(_ type: String, _ count: Int) {
+        let messages: [String] = SampleSchema.generate(
+            "SELECT a FROM t", settings: "defaults: 5\ncolumn: t.a DqliteMoney", schema: "CREATE TABLE t (a \(type))"
+        ).messages
+        #expect(messages.count == count && messages.allSatisfy { $0.contains("read as 20 cents") }, "\(messages)")
     }
 
     @Test func missingValueIsAnErrorWithTheFourthDefaults() {

@@ -18,6 +18,9 @@ struct TimeChecks {
     }
 
     var findings: [Mistake] {
+        // The other checks would report the result of such a calculation again.
+        let sums: [Mistake] = self.flow.calculations.compactMap(self.checkArithmetic)
+        guard sums.isEmpty else { return sums }
         var pairs: [DataFlow.Comparison] = self.flow.comparisons
         for source in self.flow.calculations where ["-", "min", "max"].contains(self.flow.operation(source)) {
             var sides: [Value] = self.flow.operands(of: source)
@@ -41,6 +44,19 @@ struct TimeChecks {
         let days: [Mistake] = comparisons.isEmpty ? self.flow.comparisons.compactMap(self.checkDay) : []
         let arguments: [Mistake] = self.flow.calculations.compactMap(self.checkArgument)
         return stores + comparisons + days + arguments + equations.compactMap(self.checkParameters)
+    }
+
+    /// Finds `day + 30`. SQLite converts text to the number with which it begins.
+    private func checkArithmetic(of calculation: Source) -> Mistake? {
+        guard ["+", "-", "*", "/", "sum", "total", "avg"].contains(self.flow.operation(calculation)) else { return nil }
+        let time: Source? = self.flow.operands(of: calculation).flatMap(\.sortedSources).first {
+            self.samples.sample(of: $0).map { $0.isTime && !$0.isNumber && $0.sortingForm != nil } == true
+        }
+        guard let time else { return nil }
+        return Mistake(
+            self.statement.offset(of: time),
+            "\(self.statement.name(of: time)) is text, so SQLite calculates only with its year; add days as in "
+                + "date(day, :n || ' days'), and subtract as in julianday(a) - julianday(b)")
     }
 
     /// Finds `day >= datetime('now')`, which omits today. With `>` and `<=`, the time of day changes nothing.

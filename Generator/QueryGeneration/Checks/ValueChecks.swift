@@ -12,7 +12,7 @@ struct ValueChecks {
         let findings: [Mistake] =
             switch kind {
             case .form: TimeChecks(self.statement, self.scratch).findings + self.copiedForms
-            case .fraction: self.storedFractions + self.comparedFractions + self.returnedFractions
+            case .fraction: self.storedFractions + self.comparedFractions + self.returnedFractions + self.amountsInJSON
             case .null: self.nulls
             case .enum: self.unknownCases
             case .order: self.constantOrders
@@ -80,16 +80,41 @@ struct ValueChecks {
 
     private func isCents(_ source: Source) -> Bool { self.statement.type(of: source)?.isCents == true }
 
-    /// Finds a constant such as `19.99` or `'19.99'` that is an amount, and not a factor.
+    /// Finds a constant such as `19.99`, `5.00`, or `'19.99'` that is an amount, and not a factor.
     private func checkConstants(in sources: [Source], beside cents: Source) -> Mistake? {
         let constant: String? = self.flow.terms(of: sources).compactMap(self.flow.literal).first {
-            self.scratch.literal(of: "CAST(\($0) AS REAL) <> round(\($0))") == "1"
+            self.scratch.literal(of: "CAST(\($0) AS REAL) <> round(\($0)) OR instr(\($0), '.') AND \($0)") == "1"
         }
         guard let constant else { return nil }
         return Mistake(
             self.statement.offset(of: cents),
-            "\(self.statement.name(of: cents)) contains cents, but \(constant) has a fraction; "
+            "\(self.statement.name(of: cents)) contains cents, but \(constant) has decimals; "
                 + "write the amount in cents, such as 1999 for 19.99")
+    }
+
+    /// Finds a bare number beside a JSON property, as in `info ->> 'fee' + :more`. The build cannot see whether the
+    /// property is a `DqliteMoney`, so it asks if the program has cents, or its own type for a named column.
+    private var amountsInJSON: [Mistake] {
+        func isOwnType(_ column: Schema.Column) -> Bool {
+            (column.isConfigured || column.type.form == .json) && self.statement.query.sql.firstName(column.name) != nil
+        }
+        let groups: [[Source]] =
+            self.flow.calculations.map { [$0] } + self.flow.comparisons.map { $0.sides.flatMap(\.sortedSources) }
+        return groups.map(self.flow.terms).flatMap { terms -> [Mistake] in
+            guard terms.map(self.flow.operation).contains(where: ["->>", "json_extract"].contains),
+                self.statement.schema.hasCents || self.statement.schema.columns.contains(where: isOwnType)
+            else { return [] }
+            return terms.compactMap(\.parameter).compactMap { index -> Mistake? in
+                let parameter: QueryFunction.Parameter = self.statement.function.parameters[index]
+                guard !parameter.isAnnotated, !parameter.hasColumn, self.statement.isNumber(parameter.type),
+                    parameter.type.name != SwiftType.value.name
+                else { return nil }
+                return Mistake(
+                    self.statement.offset(of: .parameter(index)),
+                    "an amount in JSON counts cents, but \(parameter.name) is "
+                        + "a bare number; write \"-- param: \(parameter.name) DqliteMoney\" for an amount")
+            }
+        }
     }
 
     /// A column converts a REAL without a fraction to an INTEGER, but a result does not.

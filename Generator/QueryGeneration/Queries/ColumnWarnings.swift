@@ -68,6 +68,13 @@ final class ColumnWarnings {
                 "has the type \(column.declaredType), so SQLite does not store cents as an INTEGER; "
                 + "declare it as INTEGER"
         }
+        if type.isCents, TypeMap().type(declared: column.declaredType).classes == .number,
+            case let key = TypeMap.key(column.declaredType),
+            !key.contains("(") || key.contains(",") && !key.hasSuffix(",0)")
+        {
+            return "has the type \(column.declaredType), which suggests whole units, but a stored 20.00 is read as 20 "
+                + "cents; convert the amounts to cents in a column that is declared as INTEGER"
+        }
         guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
         else { return nil }
         return "has the type \(column.declaredType), so SQLite stores the form \(form.rawValue) as text; declare it as "
