@@ -9,6 +9,7 @@
 /// column: bookmark.url URL
 /// table: bookmark Bookmark
 /// dropped: bookmark_audit
+/// ignored: bookmark.note
 /// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
@@ -49,6 +50,8 @@ struct Configuration {
     private(set) var tables: [(table: String, type: String, offset: Int)] = []
     /// The triggers, indexes, and constraints that a migration may lose, in lowercase.
     private(set) var dropped: Set<String> = []
+    /// The columns that a later release can drop.
+    private(set) var ignored: [(table: String, column: String, offset: Int)] = []
     private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
     private(set) var collations: [String] = []
     private(set) var extensions: [SourceFile.Word] = []
@@ -128,6 +131,13 @@ struct Configuration {
         case ("dropped", 1...):
             self.dropped.insert(try Self.name(words).lowercased())
             return nil
+        case ("ignored", 1...):
+            let sql: SQLText = SQLText(values.joined(separator: " "))
+            guard sql.count == 3, sql.isSymbol(1, "."), let table = sql.name(0), let column = sql.name(2) else {
+                throw Mistake(words[1].offset, "expected one TABLE.COLUMN")
+            }
+            self.ignored.append((table, column, words[1].offset))
+            return nil
         case ("function", 1...), ("aggregate", 1...):
             let function = try DeclaredFunction(words, isAggregate: name == "aggregate")
             self.functions.removeAll { ($0.0.name, $0.0.arguments.count) == (function.name, function.arguments.count) }
@@ -192,5 +202,6 @@ struct Configuration {
         "type": "DECLARED_TYPE SWIFT_TYPE", "table": "TABLE SWIFT_TYPE", "dropped": "TRIGGER_OR_INDEX",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",
+        "ignored": "TABLE.COLUMN",
     ]
 }

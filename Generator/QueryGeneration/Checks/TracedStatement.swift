@@ -13,9 +13,14 @@ struct TracedStatement {
 
     init(_ function: QueryFunction, of query: Query, in catalog: Catalog) throws(Mistake) {
         let (sql, numbers): (SQLText, ParameterNumbers) = (query.sql, try ParameterNumbers(query))
+        // The results must be those of the function, which lacks the ignored columns.
+        let traced: SQLText =
+            try ColumnExpansion(sql: sql, schema: catalog.schema, database: catalog.database)
+            .editsWithoutIgnored().map { SQLText(SQLRewriter(query, numbers, edits: $0).plainText) } ?? sql
         // OR IGNORE would hide the check of a NOT NULL column.
-        let text: String = sql.text {
-            sql.isWord($0, "IGNORE") && sql.isWord($0 - 1, "OR") && sql.isWord($0 - 2, in: ["INSERT", "UPDATE"])
+        let text: String = traced.text {
+            traced.isWord($0, "IGNORE") && traced.isWord($0 - 1, "OR")
+                && traced.isWord($0 - 2, in: ["INSERT", "UPDATE"])
                 ? "ABORT" : nil
         }
         let fields: [Relation.Field] = function.parameters.map(\.type).map { type in

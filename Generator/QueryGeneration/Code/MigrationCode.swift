@@ -71,12 +71,12 @@ struct MigrationCode {
     }
 
     private func write(_ table: Schema.Table, _ file: inout SwiftFile) {
-        let columns = table.columns.map { self.schema.columns[$0] }.filter { !$0.isHidden }.map { column in
+        let columns = self.schema.visibleColumns(of: table).map { column in
             ".init(\(SwiftFile.quoted(column.name)), \(SwiftFile.quoted(column.declaredType))"
                 + (column.isDeclaredNotNull ? ", isNotNull: true" : "")
                 + (column.keyPosition > 0 ? ", primaryKeyPosition: \(column.keyPosition)" : "") + ")"
         }
-        let indexes = table.indexes.filter { $0.isExplicit || $0.isUnique }.map { index in
+        let indexes = table.indexes.filter { ($0.isExplicit || $0.isUnique) && !$0.isIgnored }.map { index in
             let list = index.columns.map { $0.map(SwiftFile.quoted) ?? "nil" }.joined(separator: ", ")
             return index.isExplicit
                 ? ".init(\(SwiftFile.quoted(index.name)), on: [\(list)]\(index.isUnique ? ", isUnique: true" : ""))"

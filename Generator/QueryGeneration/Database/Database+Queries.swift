@@ -9,6 +9,17 @@ extension Database {
         return definitions
     }
 
+    /// Returns the statement that creates a table, a view, an index, or a trigger, or `nil` if there is none.
+    func definition(named name: String) -> SQLText? {
+        var definition: SQLText?
+        try? self.rows(
+            "SELECT sql FROM sqlite_schema WHERE sql NOTNULL AND name = \(Schema.quoted(name)) COLLATE NOCASE"
+        ) {
+            definition = SQLText($0.text(0))
+        }
+        return definition
+    }
+
     /// Returns the value of an expression as SQL, or `nil` if it is NULL or fails.
     func literal(of expression: String) -> String? {
         var literal: String?

@@ -57,6 +57,7 @@ extension Schema {
         self.hasCents = self.columns.contains(where: \.type.isCents)
         // A stored form changes the storage classes of a column.
         try self.addContents(database)
+        self.ignoreColumns(settings, database, &diagnostics)
         return enums
     }
 

@@ -23,6 +23,8 @@ struct Schema {
         var isID = false
         /// The values of the column's enum as a list in SQL, or `nil` if it can have any value.
         var enumValues: String?
+        /// Whether a line `ignored:` takes the column out of `*` and of the expected schema.
+        var isIgnored: Bool = false
     }
 
     struct Index {
@@ -32,6 +34,8 @@ struct Schema {
         var columns: [String?]
         /// Whether the index was created by CREATE INDEX, not by a constraint.
         var isExplicit: Bool
+        /// Whether the index needs an ignored column.
+        var isIgnored: Bool = false
     }
 
     struct Table {

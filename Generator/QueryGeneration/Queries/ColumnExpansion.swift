@@ -15,6 +15,7 @@ struct ColumnExpansion {
     let sql: SQLText
     let schema: Schema
     let database: Database
+    var omitsIgnored: Bool = false
 
     /// Keywords that end the list of result columns.
     static let endsOfItems: [StaticString] = ["FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT"]
@@ -49,6 +50,36 @@ struct ColumnExpansion {
             edits.append(Edit(range: place..<place, text: " AS " + alias + space))
         }
         return edits.sorted { $0.range.lowerBound < $1.range.lowerBound }
+    }
+
+    /// Returns the changes without the ignored columns, or `nil` if the statement names no table that has one.
+    func editsWithoutIgnored() throws(Mistake) -> [Edit]? {
+        let tables: [Schema.Table] = Set(self.schema.columns.filter(\.isIgnored).map(\.table))
+            .filter { self.sql.firstName($0) != nil }.compactMap { self.schema.table($0) }
+        guard !tables.isEmpty else { return nil }
+        if let edit = self.insertedColumns(), let table = tables.first(where: { $0.name == self.target()?.table.name })
+        {
+            throw Mistake(edit.range.lowerBound, "\(table.name) has an ignored column; list the columns to insert")
+        }
+        // TEMP tables hide the real ones, so SQLite also leaves the columns out of subqueries and common tables.
+        defer { for table in tables { try? self.database.run("DROP TABLE temp." + Self.quoted(table.name)) } }
+        for table in tables {
+            let names: String = self.schema.visibleColumns(of: table).map { Self.quoted($0.name) }.joined(
+                separator: ", ")
+            do throws(SQLError) {
+                try self.database.run("CREATE TEMP TABLE \(Self.quoted(table.name)) (\(names))")
+            } catch {
+                throw Mistake(self.sql.offset(0), "cannot ignore the columns of \(table.name): \(error.message)")
+            }
+            for token in self.sql.tokens.indices
+            where self.sql.name(token)?.lowercased() == "main"
+                && self.sql.isSymbol(token + 1, ".")
+                && self.sql.name(token + 2)?.lowercased() == table.name.lowercased()
+            {
+                throw Mistake(self.sql.offset(token), "\(table.name) has an ignored column; remove \"main.\"")
+            }
+        }
+        return try Self(sql: self.sql, schema: self.schema, database: self.database, omitsIgnored: true).edits()
     }
 
     /// The index of the SELECT or RETURNING that names the columns of the result.
@@ -123,7 +154,8 @@ struct ColumnExpansion {
     }
 
     private func returnedColumns() -> [String]? {
-        self.target()?.table.columns.map { self.schema.columns[$0] }.filter { !$0.isHidden }
+        self.target()?.table.columns.map { self.schema.columns[$0] }
+            .filter { !$0.isHidden && !(self.omitsIgnored && $0.isIgnored) }
             .map { Self.quoted($0.name) }
     }
 

@@ -17,13 +17,25 @@ struct FunctionInference {
         try self.checkCommand(query, original, &diagnostics)
         let numbers = try ParameterNumbers(query)
         let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
-        let edits = try expansion.edits()
+        let complete: [ColumnExpansion.Edit] = try expansion.edits()
+        let reduced: [ColumnExpansion.Edit]? = try expansion.editsWithoutIgnored()
+        let edits: [ColumnExpansion.Edit] = reduced ?? complete
+        if reduced != nil {
+            do throws(SQLError) {
+                _ = try self.database.prepare(SQLRewriter(query, numbers, edits: edits, names: quoted).plainText)
+            } catch {
+                throw Mistake(
+                    query.sql.offset(0), "without the ignored columns, \(error.message); list the columns by name")
+            }
+        }
         let text = SQLRewriter(query, numbers, edits: edits).plainText
         let disagreement = Mistake(
             edits.first?.range.lowerBound ?? query.sql.offset(0),
             "cannot show that the generated SQL means the same as this statement; list the columns by name, and name "
                 + "each column of a subquery with AS")
-        guard let statement = try? self.database.prepare(text), statement.columnCount == original.columnCount else {
+        guard let statement = try? self.database.prepare(text),
+            reduced != nil || statement.columnCount == original.columnCount
+        else {
             throw disagreement
         }
         let (parameters, types) = try self.types(of: query, numbers, BoundSQL(text, values: numbers.values), statement)
@@ -42,7 +54,8 @@ struct FunctionInference {
         }
         let check = RewriteCheck(query: query, numbers: numbers, expansion: expansion)
         // The quotes must stay if they are part of a column's name, as in `SELECT * FROM (SELECT max("key") FROM t)`.
-        guard let names = [quoted, []].first(where: { check.agrees(with: rewrite(edits, $0), suffix: suffix) }) else {
+        guard let names = [quoted, []].first(where: { check.agrees(with: rewrite(complete, $0), suffix: suffix) })
+        else {
             throw disagreement
         }
         let pieces: [QueryFunction.Piece] = rewrite(edits, names)

@@ -152,7 +152,7 @@ struct TableRows {
 
     /// Returns the row of a table if it has this number of columns.
     private mutating func row(of table: Schema.Table, count: Int, _ annotations: [Query.TypeAnnotation]) -> Row? {
-        let columns: [Schema.Column] = self.analyzer.schema.columns[table.columns].filter { !$0.isHidden }
+        let columns: [Schema.Column] = self.analyzer.schema.visibleColumns(of: table)
         guard columns.count == count else { return nil }
         if let known = self.rows[table.name] { return known }
         var ignored: Diagnostics = Diagnostics()
