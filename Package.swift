@@ -40,6 +40,7 @@ let package = Package(
         .library(name: "DqliteTesting", targets: ["DqliteTesting"]),
         .executable(name: "dqlite", targets: ["DqliteCommand"]),
         .plugin(name: "DqliteQueriesPlugin", targets: ["DqliteQueriesPlugin"]),
+        .plugin(name: "DqliteCheckQueriesPlugin", targets: ["DqliteCheckQueriesPlugin"]),
     ],
     traits: [
         .default(enabledTraits: ["TLS"]),
@@ -255,6 +256,11 @@ let package = Package(
         .plugin(
             name: "DqliteQueriesPlugin", capability: .buildTool(), dependencies: ["QueryGenerator"],
             path: "Generator/DqliteQueriesPlugin"),
+        .plugin(
+            name: "DqliteCheckQueriesPlugin",
+            capability: .command(
+                intent: .custom(verb: "check-queries", description: "Checks SQL files against the deployed release.")),
+            dependencies: ["QueryGenerator"], path: "Generator/DqliteCheckQueriesPlugin"),
 
         // Test programs that run nodes in separate processes.
         .target(

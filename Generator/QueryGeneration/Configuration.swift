@@ -10,6 +10,7 @@
 /// table: bookmark Bookmark
 /// dropped: bookmark_audit
 /// ignored: bookmark.note
+/// accept: 0002_unique_url unique bookmark(url)
 /// id: bookmark.id BookmarkID
 /// enum: bookmark.state BookmarkState
 /// enum: bookmark.priority Priority low normal high
@@ -52,6 +53,8 @@ struct Configuration {
     private(set) var dropped: Set<String> = []
     /// The columns that a later release can drop.
     private(set) var ignored: [(table: String, column: String, offset: Int)] = []
+    /// The findings of ``ReleaseCheck`` that are intended.
+    private(set) var accepted: [SourceFile.Word] = []
     private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
     private(set) var collations: [String] = []
     private(set) var extensions: [SourceFile.Word] = []
@@ -138,6 +141,9 @@ struct Configuration {
             }
             self.ignored.append((table, column, words[1].offset))
             return nil
+        case ("accept", 2...):
+            self.accepted.append(SourceFile.Word(text: values.joined(separator: " "), offset: words[1].offset))
+            return nil
         case ("function", 1...), ("aggregate", 1...):
             let function = try DeclaredFunction(words, isAggregate: name == "aggregate")
             self.functions.removeAll { ($0.0.name, $0.0.arguments.count) == (function.name, function.arguments.count) }
@@ -202,6 +208,6 @@ struct Configuration {
         "type": "DECLARED_TYPE SWIFT_TYPE", "table": "TABLE SWIFT_TYPE", "dropped": "TRIGGER_OR_INDEX",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",
-        "ignored": "TABLE.COLUMN",
+        "ignored": "TABLE.COLUMN", "accept": "MIGRATION FINDING",
     ]
 }

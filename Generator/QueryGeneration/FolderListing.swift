@@ -114,7 +114,7 @@ struct FolderListing {
         name.lowercased().hasSuffix(".sql") && !name.hasPrefix("._") && !name.hasPrefix(".#")
     }
 
-    private static func isFolder(_ path: String) -> Bool {
+    static func isFolder(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }

@@ -16,10 +16,12 @@ package struct QueryFolder: Sendable {
             self.description = "cannot \(action) \(path): \(String(cString: strerror(errno)))"
         }
 
-        fileprivate init(_ description: String) { self.description = description }
+        init(_ description: String) { self.description = description }
     }
 
-    private let path: String
+    let path: String
+    /// The folder of which this one is a revision.
+    var workingFolder: String?
 
     package init(_ path: String) { self.path = path.hasSuffix("/") ? String(path.dropLast()) : path }
 
@@ -35,10 +37,11 @@ package struct QueryFolder: Sendable {
         }
         var log = Diagnostics()
         for (path, reason) in listing.unread { log.warning(SourceFile(path: path, bytes: []), 0, reason) }
+        var configuration: SourceFile? = try listing.configuration.map(Self.read)
+        configuration?.workingPath = self.workingFolder.map { $0 + "/queries.conf" }
         return QueryGeneration(
             migrations: try listing.migrations.map(Self.read), journal: try listing.journal.map(Self.read),
-            queries: try listing.queries.map(Self.read), configuration: try listing.configuration.map(Self.read),
-            log: log)
+            queries: try listing.queries.map(Self.read), configuration: configuration, log: log)
     }
 
     private func listing() throws(FileError) -> FolderListing {

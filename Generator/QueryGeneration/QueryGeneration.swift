@@ -14,6 +14,10 @@ package struct QueryGeneration: Sendable {
     private var log = Diagnostics()
     /// The migrations in the generated code.
     private(set) var migrations: [MigrationRunner.Migration] = []
+    /// What ``ReleaseCheck`` compares besides the migrations.
+    private(set) var statements: [DeployedStatement] = []
+    private(set) var columns: [Schema.Column] = []
+    let configuration: SourceFile?
 
     /// Returns the name of the file that is generated from a query file or from the migrations.
     package static func outputName(_ source: String) -> String { source + ".sql.swift" }
@@ -34,7 +38,7 @@ package struct QueryGeneration: Sendable {
         migrations: [SourceFile], journal: SourceFile?, queries: [SourceFile], configuration: SourceFile?,
         log: Diagnostics
     ) {
-        self.log = log
+        (self.log, self.configuration) = (log, configuration)
         for file in queries { file.checkEncoding(&self.log, comments: file.sqlComments) }
         if let file = configuration {
             file.checkEncoding(&self.log) { file.lines.filter { file.words(in: $0).first?.text.first == "#" } }
@@ -56,6 +60,7 @@ package struct QueryGeneration: Sendable {
             schema.checkGeneratedAmounts(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
+            self.columns = schema.columns
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)
             var tables: TableRows? = TableRows(settings, analyzer, &self.log)
             self.generate(queries, settings, analyzer, &tables)
@@ -125,6 +130,7 @@ package struct QueryGeneration: Sendable {
                     try tables?.apply(to: &function, of: query, flow)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
+                    self.statements.append(DeployedStatement(function))
                 } catch {
                     self.log.error(file, error.offset, error.message)
                 }

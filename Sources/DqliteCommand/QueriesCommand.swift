@@ -55,8 +55,20 @@ struct CheckQueriesCommand: ParsableCommand {
 
     @OptionGroup var folders: QueryFolders
 
+    @Option(
+        help: ArgumentHelp(
+            "Also fail if the migrations would harm this release, which is a folder or a Git revision.",
+            valueName: "deployed"))
+    var against: String?
+
     func run() throws {
-        let stale = try QueryFolder.staleFiles(try self.folders.generate().files, in: self.folders.outputFolder)
+        let release: QueryGeneration = try self.folders.generate()
+        if let deployed = self.against {
+            guard try QueryFolder(self.folders.folder).check(release, against: deployed) else { throw ExitCode.failure }
+            // A target that uses the plugin has no generated files.
+            if self.folders.output == nil, !FileManager.default.fileExists(atPath: self.folders.outputFolder) { return }
+        }
+        let stale = try QueryFolder.staleFiles(release.files, in: self.folders.outputFolder)
         for path in stale { ErrorOutput.report("\(path): error: this file is stale; run \"dqlite queries generate\"") }
         if !stale.isEmpty { throw ExitCode.failure }
     }

@@ -22,6 +22,20 @@ struct QueriesTests {
         #expect(ended.status == 1 && ended.output == "" && ended.errors.contains(error))
     }
 
+    @Test func checkComparesWithADeployedFolder() async throws {
+        let folder: URL = FileManager.default.temporaryDirectory.appending(path: "dqlite-queries-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: folder) }
+        for (name, column, passes) in [("old", "id", true), ("same", "id", true), ("edited", "other", false)] {
+            let release: URL = folder.appending(path: name)
+            try FileManager.default.createDirectory(at: release, withIntermediateDirectories: true)
+            try Data("CREATE TABLE a (\(column));".utf8).write(to: release.appending(path: "schema.sql"))
+            let ended = try await Node(folder: folder.path, address: "").run([
+                Node.program, "queries", "check", release.path, "--against", folder.path + "/old",
+            ])
+            #expect((ended.status == 0) == passes && ended.errors.contains("schema edited") != passes)
+        }
+    }
+
     @Test func firstMigrationBesideTheManifestCausesAWarning() async throws {
         let folder = FileManager.default.temporaryDirectory.appending(path: "dqlite-queries-\(UUID())")
         defer { try? FileManager.default.removeItem(at: folder) }

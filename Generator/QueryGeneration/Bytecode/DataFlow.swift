@@ -52,6 +52,8 @@ final class DataFlow {
     /// The values that each column receives.
     var stores: [Int: Value] = [:]
     var comparisons: [Comparison] = []
+    /// The values with which the statement looks up a rowid. They are not in ``comparisons``.
+    var rowIDKeys: Set<Source> = []
     var results: [Value] = []
 
     init(_ program: [Instruction]) { self.program = program }

@@ -25,6 +25,7 @@ extension Interpreter {
         case .add, .subtract, .multiply, .divide, .remainder, .concat: registers = [instruction.p2, instruction.p1]
         case .cast: registers = [instruction.p1]
         case .haltIfNull: registers = [instruction.p3]
+        case .seekRowid: return flow.rowIDKeys.formUnion(self.read(instruction.p3, state).sortedSources)
         case .function, .pureFunc:
             guard let count = self.calls[position]?.argumentCount else { return }
             registers = Array(instruction.p2..<instruction.p2 + count)

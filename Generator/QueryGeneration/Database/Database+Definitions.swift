@@ -15,7 +15,7 @@ extension Database {
         guard let file = settings.file else { return }
         let builtIn = self.functions
         for word in settings.extensions {
-            if let problem = self.load(word.text, relativeTo: file.path) {
+            if let problem = self.load(word.text, relativeTo: file.workingPath ?? file.path) {
                 diagnostics.error(file, word.offset, problem)
             }
         }

@@ -16,12 +16,13 @@ struct MigrationRunner {
         var checksum: String?
         var schedule: MigrationFile.Schedule
         var sql: String
+        var source: SourceFile
     }
 
     /// The limits of a node for the size of a statement, and for the depth of an expression in a definition.
     private static let maximumStatementSize = 15 << 20
     private static let maximumDefinitionDepth: Int32 = 100
-    private static let rowKeywords: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]
+    static let rowKeywords: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]
 
     init(_ database: Database, computingRows: Bool = true) {
         (self.database, database.computesRows) = (database, computingRows)
@@ -87,7 +88,7 @@ struct MigrationRunner {
         self.migrations.append(
             Migration(
                 name: file.name, checksum: script.checksum == MigrationScript.checksum(text) ? nil : script.checksum,
-                schedule: file.schedule, sql: text))
+                schedule: file.schedule, sql: text, source: file.source))
     }
 
     /// Runs the first statement in `text`, which has the given tokens. Returns the index of the token after it.

@@ -10,6 +10,8 @@ package struct SourceFile: Sendable {
     var subfolders: [String] = []
     /// Whether the path is exactly `Migrations/*.sql` or `Queries/*.sql`. Earlier versions read only such files.
     var hasStandardPath = true
+    /// For settings from Git, their path in the working tree, which has the extensions that Git does not track.
+    var workingPath: String?
 
     /// Creates a file from text in UTF-8, UTF-16, or UTF-32.
     package init(path: String, bytes: [UInt8]) {

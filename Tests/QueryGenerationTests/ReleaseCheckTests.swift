@@ -1,0 +1,190 @@
+import TestTraits
+import Testing
+
+@testable import QueryGeneration
+
+/// The check reports a migration exactly if it changes what a deployed statement does in plain SQLite.
+@Suite(.exclusive) struct ReleaseCheckTests {
+    private static let customer: String = """
+        id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, fax TEXT, city TEXT,
+        state TEXT NOT NULL DEFAULT 'new' CHECK (state IN ('new', 'old'))
+        """
+    private static let schema: String = """
+        CREATE TABLE customer (\(customer));
+        CREATE TABLE member (customer_id INTEGER REFERENCES customer ON DELETE CASCADE, city TEXT);
+        CREATE VIEW lonely AS SELECT * FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id);
+        """
+    private static let rows: String = """
+        INSERT INTO customer VALUES (1, 'Ada', '01', 'Rome', 'new'), (2, 'Bob', '02', 'Oslo', 'old');
+        INSERT INTO member VALUES (1, 'Rome'), (2, 'Bern');
+        """
+    private static let select: String = "SELECT id, name, fax, city, state FROM customer"
+    private static let insert: String = "INSERT INTO customer (name, city) VALUES ('Eve', 'Rome') RETURNING id"
+    private static let delete: String = "DELETE FROM customer WHERE id = 1 RETURNING id"
+    private static let replace: String = "REPLACE INTO customer (id, name) VALUES (1, 'Ada') RETURNING id"
+
+    private static func rebuild(_ old: String = "fax", _ new: String = "fax", copy: String = "SELECT *") -> String {
+        """
+        PRAGMA legacy_alter_table = ON; CREATE TABLE next (\(self.customer.replacing(old, with: new)));
+        INSERT INTO next \(copy) FROM customer; DROP TABLE customer; ALTER TABLE next RENAME TO customer;
+        """
+    }
+
+    struct Change {
+        var finding: String?
+        var migration: String
+        var statement: String
+        /// A write of the new release, which the deployed schema rejects.
+        var write: String
+
+        init(_ finding: String?, _ migration: String, _ statement: String, write: String = "SELECT 1") {
+            (self.finding, self.migration, self.statement, self.write) = (finding, migration, statement, write)
+        }
+    }
+
+    private static let changes: [Change] = [
+        Change(
+            "meaning run", "ALTER TABLE member ADD id INTEGER",
+            "DELETE FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id) RETURNING id"),
+        Change("meaning run", "ALTER TABLE member ADD id INTEGER", "SELECT name FROM lonely"),
+        Change(
+            "meaning run", "ALTER TABLE member ADD place TEXT", "SELECT lower(city) AS place FROM member GROUP BY place"
+        ),
+        Change(
+            "meaning run", "ALTER TABLE member DROP city",
+            "SELECT city FROM customer WHERE city IN (SELECT city FROM member)"),
+        Change("meaning run", "ALTER TABLE member ADD fax TEXT", "SELECT name FROM customer NATURAL JOIN member"),
+        Change(
+            "meaning run", "DROP VIEW lonely; CREATE VIEW lonely AS SELECT * FROM customer", "SELECT name FROM lonely"),
+        Change(
+            "meaning run", "ALTER TABLE member ADD id",
+            "SELECT a.name FROM member, customer a JOIN customer b USING (id)"),
+        Change("fails run", "ALTER TABLE member ADD name TEXT", "SELECT name FROM customer, member"),
+        Change("fails run", "ALTER TABLE customer RENAME fax TO phone", select),
+        Change(
+            "fails run", "ALTER TABLE customer DROP fax; ALTER TABLE customer ADD token", "SELECT * FROM customer"),
+        Change(
+            "enum customer.state", rebuild("'old'", "'old', 'gone'"), select,
+            write: "UPDATE customer SET state = 'gone'"),
+        Change(
+            "null customer.name", rebuild("NOT NULL UNIQUE", "UNIQUE"), select, write: "UPDATE customer SET name = NULL"
+        ),
+        Change("type customer.fax", rebuild("fax TEXT", "fax INTEGER"), select),
+        Change("type customer.city", rebuild("city TEXT", "city TEXT COLLATE NOCASE"), select + " WHERE city = 'ROME'"),
+        Change("required customer.fax", rebuild("fax TEXT", "fax TEXT NOT NULL"), insert),
+        Change("required customer.state", rebuild("DEFAULT 'new'", ""), insert),
+        Change("unique customer(city)", "CREATE UNIQUE INDEX i ON customer (city)", insert),
+        Change("unique i", "CREATE UNIQUE INDEX i ON customer (lower(city))", insert),
+        Change("check customer(name)", rebuild("UNIQUE", "UNIQUE CHECK (name < 'C')"), insert),
+        Change(
+            "reference note(c)", "CREATE TABLE note (c REFERENCES customer)", delete,
+            write: "INSERT INTO note VALUES (1)"),
+        Change(
+            "lost member(customer_id)",
+            "CREATE TABLE m AS SELECT * FROM member; DROP TABLE member; CREATE TABLE member AS SELECT * FROM m",
+            delete),
+        Change(
+            "lost customer(name)", rebuild("UNIQUE", ""),
+            "INSERT OR IGNORE INTO customer (name) VALUES ('Ada') RETURNING id"),
+        Change(
+            "replace customer.locked", "ALTER TABLE customer ADD locked", replace,
+            write: "UPDATE customer SET locked = 1 WHERE locked ISNULL"),
+        Change(
+            "replace note(c)", "CREATE TABLE note (c UNIQUE REFERENCES customer ON DELETE CASCADE)", replace,
+            write: "INSERT INTO note VALUES (1)"),
+        Change("copy customer.fax, copy customer.city", rebuild("fax TEXT, city", "city TEXT, fax"), select),
+        Change("copy customer.fax", rebuild(copy: "(id, name, city, state) SELECT id, name, city, state"), select),
+        Change(nil, rebuild("fax TEXT", "\"Fax\" VARCHAR(20)"), select),
+        Change(
+            nil, rebuild("city TEXT", "city TEXT NOT NULL", copy: "SELECT id, name, fax, trim(city, '1'), state"),
+            insert),
+        Change(nil, rebuild("'old'", "'old', 'gone'"), insert),
+        Change(nil, "ALTER TABLE customer ADD n INTEGER NOT NULL DEFAULT 0 CHECK (n >= 0)", insert),
+        Change(
+            nil, "ALTER TABLE customer ADD code REFERENCES customer; CREATE UNIQUE INDEX i ON customer (code)", insert),
+        Change(nil, "CREATE UNIQUE INDEX i ON customer (city, name); ALTER TABLE customer DROP fax", insert),
+        Change(nil, "CREATE TABLE note (c REFERENCES customer ON DELETE CASCADE)", delete),
+        Change(nil, "ALTER TABLE customer ADD note; CREATE INDEX i ON member (customer_id)", "SELECT name FROM lonely"),
+        Change(nil, "ALTER TABLE member ADD name", select + " WHERE EXISTS (SELECT * FROM member)"),
+        Change(
+            nil,
+            "CREATE TABLE log (c); CREATE TRIGGER t DELETE ON customer BEGIN INSERT INTO log VALUES (old.fax); END",
+            delete),
+    ]
+
+    private func release(_ migrations: [String], _ sql: String, _ lines: String = "") throws -> QueryGeneration {
+        let result: QueryGeneration = QueryGeneration(
+            migrations: ([Self.schema] + migrations).enumerated().map { SourceFile(path: "\($0 + 1)_m.sql", text: $1) },
+            queries: [SampleSchema.file(sql)],
+            configuration: SourceFile(path: "queries.conf", text: "defaults: 5\n" + lines))
+        try #require(!result.hasErrors, "\(result.diagnostics)")
+        return result
+    }
+
+    /// Returns the statement's rows or error, the number of members, and whether it undoes the new release's write.
+    private func outcome(of change: Change, migrating: Bool) throws -> [String] {
+        let database: Database = Database()
+        try database.replay(Self.schema + Self.rows + (migrating ? change.migration : ""), changingRows: true)
+        try database.run("PRAGMA foreign_keys = ON")
+        try? database.run(change.write)
+        var outcome: [String] = []
+        do throws(SQLError) {
+            try database.rows(change.statement) { outcome += (0..<$0.columnCount).map($0.text) }
+        } catch { outcome = [error.message] }
+        let changes: String? = database.literal(of: "total_changes()")
+        if change.statement == Self.replace { try? database.run(change.write) }
+        return outcome
+            + ["(SELECT count(*) FROM member)", "total_changes() > \(changes ?? "")"].compactMap(database.literal)
+    }
+
+    @Test(arguments: changes)
+    func findingAppearsExactlyIfSQLiteShowsHarm(_ change: Change) throws {
+        let outcomes: [[String]] = try [false, true].map { try self.outcome(of: change, migrating: $0) }
+        #expect((outcomes[0] == outcomes[1]) == (change.finding == nil), "\(outcomes)")
+        let check: ReleaseCheck = try ReleaseCheck(
+            self.release([change.migration], "SELECT 1"),
+            against: self.release([], change.statement, "enum: customer.state State"))
+        let expected: [String] = (change.finding ?? "").split(separator: ", ").map { "2_m \($0)" }
+        #expect(check.keys == expected)
+        #expect(
+            check.log.list.map { $0.description.hasPrefix("2_m.sql:1:1: error: for the deployed run: ") }
+                == expected.map { _ in true }, "\(check.log.list)")
+    }
+
+    @Test func lineAcceptsOneFindingOfOneMigration() throws {
+        let migrations: [String] = [
+            "", "CREATE UNIQUE INDEX i ON customer (city)", "CREATE UNIQUE INDEX j ON customer (state)",
+        ]
+        let lines: String = "accept: 3_m unique Customer (city) # checked\naccept: 2_m unique customer(state)"
+        let check: ReleaseCheck = try ReleaseCheck(
+            self.release(migrations, Self.insert, lines), against: self.release([], Self.insert))
+        #expect(
+            check.log.list.map { "\($0.path):\($0.line) \($0.severity)" } == [
+                "4_m.sql:1 error", "queries.conf:3 warning",
+            ])
+    }
+
+    @Test func settingsAloneCanHarm() throws {
+        let old: QueryGeneration = try self.release(
+            [], "SELECT fold(name), fax FROM customer", "function: fold(TEXT) TEXT\ncolumn: customer.fax Date")
+        let check: ReleaseCheck = try ReleaseCheck(
+            self.release([], Self.select, "column: customer.fax Date iso8601"), against: old)
+        #expect(check.keys == ["queries.conf fails run", "queries.conf type customer.fax"])
+    }
+
+    /// These are the steps of docs/deploys.md.
+    @Test func recipeRenamesAColumnWithoutFindings() throws {
+        let migrations: [String] = ["ALTER TABLE customer ADD phone TEXT", "ALTER TABLE customer DROP fax"]
+        let both: String = "UPDATE customer SET fax = :x, phone = :x RETURNING *"
+        let releases: [QueryGeneration] = try [
+            self.release([], both.replacing(", phone = :x", with: "")), self.release([migrations[0]], both),
+            self.release([migrations[0]], both, "ignored: customer.fax"),
+            self.release([migrations[0]], both.replacing("fax = :x,", with: ""), "ignored: customer.fax"),
+            self.release(migrations, both.replacing("fax = :x,", with: "")),
+        ]
+        for (old, new) in zip(releases, releases.dropFirst()) {
+            #expect(ReleaseCheck(new, against: old).log.list == [])
+        }
+        #expect(ReleaseCheck(releases[4], against: releases[2]).keys == ["3_m fails run"])
+    }
+}
