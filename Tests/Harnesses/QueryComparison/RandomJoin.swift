@@ -119,7 +119,9 @@ struct RandomJoin {
         for _ in 0..<self.pick(depth == 0 ? [0, 1, 1, 1, 2, 3] : [0, 0, 1, 1]) {
             let next = self.source(depth)
             let shared = Set(all.columns.map(\.name)).intersection(next.columns.map(\.name)).sorted()
-            let names = shared.shuffled(using: &self.random).prefix(self.pick([1, 1, 2])).map(ColumnExpansion.quoted)
+            let names = shared.shuffled(using: &self.random).prefix(self.pick([1, 1, 2])).map {
+                ColumnExpansion.quoted($0)
+            }
             switch self.random.below(10) {
             case 0: all.sql += ", \(next.sql)"
             case 1, 2: all.sql += " NATURAL \(self.join()) \(next.sql)"
