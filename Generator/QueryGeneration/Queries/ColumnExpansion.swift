@@ -61,6 +61,7 @@ struct ColumnExpansion {
         {
             throw Mistake(edit.range.lowerBound, "\(table.name) has an ignored column; list the columns to insert")
         }
+        let inner: [String] = try self.edits().filter { $0.resultColumns == nil }.map(\.text)
         // TEMP tables hide the real ones, so SQLite also leaves the columns out of subqueries and common tables.
         defer { for table in tables { try? self.database.run("DROP TABLE temp." + Self.quoted(table.name)) } }
         for table in tables {
@@ -79,7 +80,17 @@ struct ColumnExpansion {
                 throw Mistake(self.sql.offset(token), "\(table.name) has an ignored column; remove \"main.\"")
             }
         }
-        return try Self(sql: self.sql, schema: self.schema, database: self.database, omitsIgnored: true).edits()
+        let edits: [Edit] = try Self(sql: self.sql, schema: self.schema, database: self.database, omitsIgnored: true)
+            .edits()
+        // If a subquery loses a column, its name can silently refer to another table, and a NATURAL join changes.
+        let names: [String] = tables.flatMap { self.schema.columns[$0.columns] }.filter(\.isIgnored).map(\.name)
+        if edits.filter({ $0.resultColumns == nil }).map(\.text) != inner,
+            let token = (names + ["natural"]).compactMap(self.sql.firstName).first
+        {
+            throw Mistake(
+                self.sql.offset(token), "this may need an ignored column of a subquery; replace its * with names")
+        }
+        return edits
     }
 
     /// The index of the SELECT or RETURNING that names the columns of the result.
