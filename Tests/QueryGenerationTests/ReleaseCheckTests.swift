@@ -94,6 +94,30 @@ import Testing
             write: "INSERT INTO note VALUES (1)"),
         Change("copy customer.fax, copy customer.city", rebuild("fax TEXT, city", "city TEXT, fax"), select),
         Change("copy customer.fax", rebuild(copy: "(id, name, city, state) SELECT id, name, city, state"), select),
+        Change(
+            "meaning run", "ALTER TABLE member ADD id",
+            "SELECT name FROM customer z WHERE EXISTS (SELECT 1 FROM member z WHERE customer_id = z.id)"),
+        Change(
+            "meaning run",
+            """
+            DROP VIEW lonely; CREATE VIEW lonely AS
+            SELECT * FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = name)
+            """, "SELECT name FROM lonely"),
+        Change(
+            "replace note(c)", "CREATE TABLE note (c REFERENCES customer)",
+            "REPLACE INTO customer (name) VALUES ('Ada') RETURNING id", write: "INSERT INTO note VALUES (1)"),
+        Change(
+            "reference note(c)", "CREATE TABLE note (c NOT NULL REFERENCES customer ON DELETE SET NULL)", delete,
+            write: "INSERT INTO note VALUES (1)"),
+        Change(
+            "unique customer(l)", "ALTER TABLE customer ADD l AS (lower(city)); CREATE UNIQUE INDEX i ON customer (l)",
+            "UPDATE customer SET city = 'Bern' RETURNING id"),
+        Change("required customer.l", "ALTER TABLE customer ADD l AS (lower(fax)) NOT NULL", insert),
+        Change("lost customer", rebuild("UNIQUE", "UNIQUE ON CONFLICT REPLACE"), insert.replacing("Eve", with: "Ada")),
+        Change(
+            "lost customer(state)", rebuild("CHECK (state IN ('new', 'old'))", ""),
+            "UPDATE customer SET state = city RETURNING id"),
+        Change("null customer.id, lost customer.id", rebuild("INTEGER", "INT"), insert),
         Change(nil, rebuild("fax TEXT", "\"Fax\" VARCHAR(20)"), select),
         Change(
             nil, rebuild("city TEXT", "city TEXT NOT NULL", copy: "SELECT id, name, fax, trim(city, '1'), state"),
@@ -162,6 +186,16 @@ import Testing
             check.log.list.map { "\($0.path):\($0.line) \($0.severity)" } == [
                 "4_m.sql:1 error", "queries.conf:3 warning",
             ])
+    }
+
+    @Test func sampleRowsWarnOnlyAboutTheRebuiltTable() throws {
+        let other: String = "CREATE TABLE w (j TEXT, k AS (j ->> 'k') NOT NULL)"
+        for (source, count) in [("FROM customer", 0), ("FROM customer WHERE id < 100", 1)] {
+            let new: QueryGeneration = try self.release(
+                [other, Self.rebuild().replacing("FROM customer", with: source)], Self.select)
+            let check: ReleaseCheck = try ReleaseCheck(new, against: self.release([other], Self.select))
+            #expect(check.keys == [] && check.log.list.count == count, "\(check.log.list)")
+        }
     }
 
     @Test func settingsAloneCanHarm() throws {

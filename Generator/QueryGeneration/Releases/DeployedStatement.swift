@@ -23,8 +23,6 @@ struct DeployedStatement {
         var texts: [String: SQLText]
         /// The data flow, or `nil` if the analysis does not support the statement.
         var flow: DataFlow?
-        /// The instructions that choose rows, and the constants.
-        var conditions: [String] = []
 
         func inserts(into table: String) -> Bool { self.writes.contains { $0.kind == .insert && $0.table == table } }
         func deletes(from table: String) -> Bool { self.writes.contains { $0.kind == .delete && $0.table == table } }
@@ -42,10 +40,6 @@ struct DeployedStatement {
         }
     }
 
-    private static let conditions: Set<String> = [
-        "Eq", "Ne", "Lt", "Le", "Gt", "Ge", "If", "IfNot", "IsNull", "NotNull", "SeekRowid", "SeekGE", "String8",
-    ]
-
     /// - Throws: The error with which the function would fail.
     func meaning(in version: SchemaVersion) throws(SQLError) -> Meaning {
         let sent: SQLText = SQLText(RewriteCheck.sent(self.pieces)?.numbered() ?? "")
@@ -54,7 +48,14 @@ struct DeployedStatement {
         let named: String = sent.text { sent.isSymbol($0, "*") && sent.isWord($0 - 3, "EXISTS") ? " 1 " : nil }
         let (database, plain): (Database, Catalog) = (version.database, version.plain)
         try database.run("PRAGMA foreign_keys = ON")
-        let writes: [Access] = try database.accesses(of: sql).filter { $0.kind != .read }
+        var writes: [Access] = try database.accesses(of: sql).filter { $0.kind != .read }
+        // An UPDATE also computes the generated columns again.
+        for column in version.schema.columns where column.isGenerated {
+            guard var write = writes.first(where: { $0.kind == .update && $0.table == column.table.lowercased() })
+            else { continue }
+            write.column = column.name.lowercased()
+            writes.append(write)
+        }
         try database.run("PRAGMA foreign_keys = OFF")
         let reads: [Access] = try database.accesses(of: (try? database.prepare(named)) == nil ? sql : named).filter {
             $0.kind == .read && !$0.column.isEmpty
@@ -64,14 +65,9 @@ struct DeployedStatement {
             texts[context] = database.definition(named: context) ?? sent
         }
         let values: [Relation.Field] = self.optionalValues.map { Relation.Field(classes: $0 ? .any : .any.notNull) }
-        var meaning: Meaning = Meaning(
+        return Meaning(
             statement: self, reads: reads, writes: writes, texts: texts,
             flow: plain.database.analysisWithoutChecks(of: sql, plain.schema)?.flow(parameters: values))
-        try? plain.database.rows("EXPLAIN " + sql) {
-            if $0.text(1) == "Integer" { meaning.conditions.append($0.text(2)) }
-            if Self.conditions.contains($0.text(1)) { meaning.conditions.append($0.text(1) + $0.text(5)) }
-        }
-        return meaning
     }
 }
 

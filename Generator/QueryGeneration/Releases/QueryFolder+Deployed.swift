@@ -9,9 +9,11 @@
 extension QueryFolder {
     /// Writes the revision `$2` of the folder `$1` to `$3/folder`, with all SQL files to which its links can lead. An
     /// index of its own leaves the repository unchanged. `git archive` would omit files with `export-ignore`.
+    /// In a hook, GIT_DIR would make the folder the top of the working tree.
     private static let checkout: String = """
         set -e
         unset CDPATH
+        [ -n "$GIT_WORK_TREE" ] || unset GIT_DIR
         copy=$(cd -- "$3" && pwd)
         cd -- "$1"
         tree=$(git rev-parse --quiet --verify --end-of-options "$2^{tree}")

@@ -67,16 +67,22 @@ struct ReleaseCheck {
             self.place = (migration.name, migration.source)
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)
+            var obstacle: String?
             do throws(SQLError) {
                 for (column, problem) in try previous.miscopiedColumns(migration.sql, self.settings)
                 where old.schema.table(column.table) != nil {
+                    guard let problem else {
+                        obstacle = "it does not copy the row of \(column.table)"
+                        continue
+                    }
                     self.report(
                         Finding(kind: .copy, subject: column.fullName, problem: problem, statements: users(of: column)))
                 }
             } catch {
-                self.log.warning(
-                    migration.source, 0,
-                    "cannot check how this migration copies rows, because a sample row fails: " + error.message)
+                obstacle = error.message
+            }
+            if let obstacle {
+                self.log.warning(migration.source, 0, "cannot check this migration with sample rows: " + obstacle)
             }
             previous = try compare()
         }

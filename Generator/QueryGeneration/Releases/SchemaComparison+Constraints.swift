@@ -6,6 +6,7 @@ extension SchemaComparison {
             self.compareColumns(of: table, before)
             try self.compareKeys(of: table, before)
             self.compareChecks(of: table)
+            self.compareClauses(of: table.name.lowercased())
         }
         self.compareForeignKeys()
     }
@@ -29,14 +30,17 @@ extension SchemaComparison {
 
     private mutating func compareColumns(of table: Schema.Table, _ before: Schema.Table) {
         let tableName: String = table.name.lowercased()
-        for index in table.columns where !self.new.schema.columns[index].isGenerated {
+        for index in table.columns {
             let column: Schema.Column = self.new.schema.columns[index]
             let name: String = column.fullName
-            var isStricter: Bool = !column.hasDefault
+            var isStricter: Bool = !column.hasDefault || column.isGenerated
             if let position = self.old.schema.index(of: column.name, in: before) {
                 let old: Schema.Column = self.old.schema.columns[position]
                 isStricter = !old.isNotNull || !column.hasDefault && (old.hasDefault || position == before.rowIDColumn)
-            } else {
+                if position == before.rowIDColumn, index != table.rowIDColumn, !column.isNotNull {
+                    self.add(.lost, name, "\(name) no longer gets a rowid") { $0.inserts(into: tableName) }
+                }
+            } else if !column.isGenerated {
                 self.add(.replace, name, "REPLACE resets \(name)", affecting: self.replacing(tableName))
             }
             guard isStricter, column.isNotNull, index != table.rowIDColumn else { continue }
@@ -66,6 +70,27 @@ extension SchemaComparison {
             self.add(.lost, key.name, "\(key.name) is no longer unique") { meaning in
                 key.columns.contains { meaning.uses($0, of: name) }
             }
+        }
+    }
+
+    /// Compares the parts of a table's definition that no PRAGMA shows.
+    private mutating func compareClauses(of table: String) {
+        let words: [[String]] = [self.old, self.new].map { $0.database.definition(named: table)?.words ?? [] }
+        let actions: [[String]] = words.map { list in
+            list.indices.dropFirst(2).filter { list[$0 - 2] == "on" && list[$0 - 1] == "conflict" }.map { list[$0] }
+        }
+        let deferred: [Int] = words.map { list in list.count { $0 == "deferred" } }
+        if actions[0] != actions[1] || deferred[0] > deferred[1] {
+            self.add(.lost, table, "\(table) has other ON CONFLICT or DEFERRED clauses") {
+                $0.stores(words[0], of: table)
+            }
+        }
+        let remaining: [String] = self.new.checks(of: table).flatMap(\.words)
+        for check in self.old.checks(of: table) {
+            let columns: [String] = Set(check.words).filter { self.old.schema.column(table, $0) != nil }.sorted()
+            guard !columns.allSatisfy({ remaining.contains($0) }), !self.isDropped(columns, of: table) else { continue }
+            let problem: String = "\(table) no longer requires \(check.text(0..<check.count))"
+            self.add(.lost, "\(table)(\(columns.joined(separator: ",")))", problem) { $0.stores(columns, of: table) }
         }
     }
 
@@ -115,14 +140,15 @@ extension SchemaComparison {
         where !self.old.foreignKeys.contains(where: { $0.name == key.name && $0.parent == key.parent }) {
             let hasValues: Bool =
                 self.old.schema.table(key.child) != nil && !key.columns.contains { self.staysEmpty($0, of: key.child) }
+            let needsValue: Bool = key.columns.contains { self.new.schema.column(key.child, $0)?.isNotNull == true }
+            let blocks: Bool = key.onDelete == "restrict" || key.onDelete != "cascade" && needsValue
             self.add(.reference, key.name, "\(key.name) must now refer to a row of \(key.parent)") {
-                if hasValues || key.onDelete == "restrict", $0.deletes(from: key.parent) { return true }
+                if hasValues || blocks, $0.deletes(from: key.parent) { return true }
                 if key.onUpdate == "restrict", $0.updates(key.parentColumns, of: key.parent) { return true }
                 return hasValues && $0.stores(key.columns, of: key.child)
             }
-            guard key.onDelete != "restrict" else { continue }
             self.add(
-                .replace, key.name, "REPLACE runs the ON DELETE action of \(key.name)",
+                .replace, key.name, "REPLACE deletes rows to which \(key.name) refers",
                 affecting: self.replacing(key.parent))
         }
     }

@@ -53,8 +53,10 @@ struct SchemaComparison {
                 !context.isEmpty
                 && self.old.database.definition(named: context)?.words
                     != self.new.database.definition(named: context)?.words
-            if isChanged, sql.isWord(1, "VIEW"), before.conditions != after.conditions {
-                return "the view \(context) has other conditions"
+            if isChanged, sql.isWord(1, "VIEW"), let old = self.old.database.definition(named: context),
+                !Self.hasSameRows(sql, as: old)
+            {
+                return "the view \(context) can have other rows"
             }
             // The authorizer does not report the columns of these joins.
             if words.contains("natural") || words.contains("using"),
@@ -68,9 +70,13 @@ struct SchemaComparison {
             guard !isChanged, before.texts[context] != nil else { continue }
             for (own, other, verb) in [(after, before, "now"), (before, after, "no longer")] {
                 for read in own.reads where read.context == context && !other.reads.contains(read) {
-                    // A `*` in a view or a trigger follows its table. Only a bare name can change its meaning.
+                    // A `*` in a view or a trigger follows its table. Beside one, only a bare name counts.
                     let isNamed: Bool = texts.contains { text in
-                        text.words.enumerated().contains { $1 == read.column && !text.isSymbol($0 - 1, ".") }
+                        let words: [String] = text.words
+                        let hasStar: Bool = zip(words, words.dropFirst()).contains { $0 != "(" && $1 == "*" }
+                        return words.enumerated().contains {
+                            $1 == read.column && !(hasStar && text.isSymbol($0 - 1, "."))
+                        }
                     }
                     guard isNamed else { continue }
                     let place: String = context.isEmpty ? "" : " in " + context
@@ -79,6 +85,22 @@ struct SchemaComparison {
             }
         }
         return nil
+    }
+
+    /// Compares a view with its earlier definition, apart from the columns of its result.
+    private static func hasSameRows(_ view: SQLText, as old: SQLText) -> Bool {
+        func clauses(_ sql: SQLText) -> [String] {
+            var (clauses, isInList): ([String], Bool) = ([], true)
+            for (word, depth) in zip(sql.words, sql.depths) {
+                if depth == 0, ["select", "from", "with", "values", "union"].contains(word) {
+                    isInList = word == "select"
+                }
+                if !isInList || depth == 0 && word == "distinct" { clauses.append(word) }
+            }
+            return clauses
+        }
+        // A view with only `FROM name` can stand in for a renamed table.
+        return old.isWord(1, "VIEW") ? clauses(view) == clauses(old) : clauses(view).count == 2
     }
 
     private func column(comparedBy meaning: Meaning, in own: SchemaVersion, missingFrom other: SchemaVersion) -> Schema

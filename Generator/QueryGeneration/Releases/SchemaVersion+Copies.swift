@@ -1,10 +1,12 @@
 extension SchemaVersion {
-    /// Runs a migration on one row for each table, and returns the columns whose values it loses or mixes up.
+    /// Runs a migration on one row for each table, and returns the columns whose values it loses or mixes up. The
+    /// problem is `nil` if the migration has filtered the row out.
     func miscopiedColumns(_ migration: String, _ settings: Configuration) throws(SQLError) -> [(
-        column: Schema.Column, problem: String
+        column: Schema.Column, problem: String?
     )] {
         // Without these words, all columns stay in place.
-        guard SQLText(migration).words.contains(where: ["drop", "rename"].contains) else { return [] }
+        let words: [String] = SQLText(migration).words
+        guard words.contains(where: ["drop", "rename"].contains) else { return [] }
         let database: Database = try .session(on: self.database, settings)
         database.disableTriggers()
         try database.run("PRAGMA ignore_check_constraints = ON")
@@ -12,7 +14,7 @@ extension SchemaVersion {
         let base: Int = 1_234_000
         let columns: [Schema.Column] = self.schema.columns
         var filled: [Int] = []
-        for table in self.tables {
+        for table in self.tables where words.contains(table.name.lowercased()) {
             let indexes: [Int] = table.columns.filter { !columns[$0].isGenerated }
             let values: [String] = indexes.map {
                 columns[$0].type.classes == .blob ? "CAST(\(base + $0) AS BLOB)" : "\(base + $0)"
@@ -21,7 +23,7 @@ extension SchemaVersion {
             filled += indexes
         }
         let accesses: [Access] = try database.replay(migration, changingRows: true)
-        return filled.compactMap { index -> (column: Schema.Column, problem: String)? in
+        return filled.compactMap { index -> (column: Schema.Column, problem: String?)? in
             let column: Schema.Column = columns[index]
             let (table, name): (String, String) = (column.table.lowercased(), column.name.lowercased())
             var found: [Int] = []
@@ -38,6 +40,7 @@ extension SchemaVersion {
             let isRead: Bool = accesses.contains {
                 $0.column == name && ($0.table == table || self.schema.table($0.table) == nil)
             }
+            if isRead, found.isEmpty { return (column, nil) }
             return isRead ? nil : (column, "the values of \(column.fullName) are not copied")
         }
     }
