@@ -69,6 +69,8 @@ extension Raft {
     /// `nil`, because a node that catches up passes through old configurations.
     package var confirmedConfiguration: Configuration? {
         guard self.leader != nil, self.log.term(at: self.commitIndex) == self.term else { return nil }
+        // A node that starts no elections never forgets its leader.
+        guard self.role == .leader || self.leaderSilence <= self.settings.electionTimeout else { return nil }
         return self.commitIndex >= max(self.configurationIndex, self.announcedCommit) ? self.configuration : nil
     }
 

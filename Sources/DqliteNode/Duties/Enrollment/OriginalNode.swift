@@ -47,7 +47,7 @@ struct OriginalNode: Sendable {
                 return false
             }
             // A leader that sends entries to this node records its move, even if the log does not show that yet.
-            if seat == address, member.driver.view.leader == nil {
+            if seat == address, try await member.reportOfRaft().leaderID == 0 {
                 throw await self.giveUp(original: address, isProven: isProven)
             }
             member.greeter.noteCopy(at: address)
