@@ -48,15 +48,15 @@ extension DqliteDatabase {
     ///   - query: Selects the rows that are due, with their ID as the first column, and with the given `LIMIT`.
     ///   - perform: Does a job, and then deletes or changes its row in the given database.
     public func runJobs<Job>(
-        inDatabases names: DqliteQuery, migrations: DqliteMigrations, refreshingEvery interval: Duration = .seconds(1),
-        file: String = #fileID, line: Int = #line,
+        inDatabases names: DqliteQuery, migrations: DqliteMigrations,
+        refreshingEvery interval: Duration = .seconds(60), file: String = #fileID, line: Int = #line,
         _ query: @escaping @Sendable (DqliteSnapshot, _ limit: Int) async throws -> DqliteDecodedRowSequence<Job>,
         perform: @escaping @Sendable (Job, DqliteDatabase) async throws -> Void
     ) async throws {
         let runner: JobRunner<Job> = try JobRunner(
             on: self.client, interval: interval, file: file, line: line, query: query)
         try await self.whileLeading {
-            await runner.run(inDatabases: names) { name in
+            await runner.run(inDatabases: names, migrations: migrations) { name in
                 let other: DqliteDatabase = try await self.existingDatabase(
                     named: name, migrations: migrations, file: file, line: line)
                 let performInOther: @Sendable (Job) async throws -> Void = { try await perform($0, other) }

@@ -17,7 +17,9 @@ final class JobTests: Sendable {
     private static let schema: String = """
         CREATE TABLE outbox (id INTEGER PRIMARY KEY, text TEXT);
         CREATE TABLE tenant (id INTEGER);
-        CREATE TABLE job (id INTEGER PRIMARY KEY, text TEXT NOT NULL, due INTEGER NOT NULL DEFAULT (unixepoch()));
+        CREATE TABLE job (
+            id INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL, due INTEGER NOT NULL DEFAULT (unixepoch())
+        );
         CREATE INDEX job_due ON job (due);
         """
     private let log: MessageLog = MessageLog()
@@ -239,15 +241,35 @@ final class JobTests: Sendable {
         }
     }
 
-    @Test func rowThatKeepsChangingLetsOthersRun() async throws {
+    @Test(arguments: [0, 30]) func rowsThatKeepChangingLetOthersRun(milliseconds: Int) async throws {
         let work: Work = self.work { database, id, text in
-            guard id == 1, text.count < 50 else { return try await self.finish(database, id, text) }
-            try await database.execute("UPDATE outbox SET text = text || '.' WHERE id = 1")
+            guard id <= 2, text.count < 50 else { return try await self.finish(database, id, text) }
+            try await Task.sleep(for: .milliseconds(milliseconds))
+            try await database.execute("UPDATE outbox SET text = text || '.' WHERE id = \(id)")
         }
         try await self.with(work) { _, database in
-            try await database.post([".", "a"])
-            try await database.waitUntilOutboxIsEmpty()
+            try await database.post([".", ",", "a"])
+            try await eventually { !self.sent.isEmpty }
             #expect(self.sent.first == "a")
+        }
+    }
+
+    @Test func migratedTenantWaitsForNoOtherMigrations() async throws {
+        let idle: Work = { _ in }
+        try await self.with(idle) { _, database in
+            _ = try await database.database(named: "ready", migrations: Outbox.migrations)
+            try await database.post((1...16).map { "slow \($0)" })
+            let runner: JobRunner<Int> = try JobRunner(on: database.client, interval: .seconds(1), file: "", line: 0) {
+                try await $0.values("SELECT \($1)", as: Int.self)
+            }
+            async let _: Void = runner.run(inDatabases: "SELECT text FROM outbox", migrations: Outbox.migrations) {
+                try await self.send($0)
+                throw Refused(text: $0)
+            }
+            try await eventually { self.sent.count == 16 }
+            try await database.post(["ready"])
+            try await eventually { self.sent.contains("ready") }
+            #expect(self.times(of: "ready")[0] - self.times(of: "slow 1")[0] < .seconds(1))
         }
     }
 
@@ -258,7 +280,7 @@ final class JobTests: Sendable {
             let runner: JobRunner<Int> = try JobRunner(on: database.client, interval: .seconds(1), file: "", line: 0) {
                 try await $0.values("SELECT \($1)", as: Int.self)
             }
-            async let _: Void = runner.run(inDatabases: "SELECT text FROM outbox") { name in
+            async let _: Void = runner.run(inDatabases: "SELECT text FROM outbox", migrations: .init([])) { name in
                 try await self.send("slow \(name)")
                 // The other databases do not exist.
                 throw DqliteError(.sqlite, server: .init(extendedResultCode: name == "broken" ? 19 : 1002, message: ""))

@@ -4,8 +4,12 @@ import Synchronization
 
 extension JobRunner {
     /// Runs the jobs of each database for as long as a live query returns its name.
-    package func run(inDatabases names: DqliteQuery, open: @escaping @Sendable (String) async throws -> Target) async {
-        let (main, list): (String, DatabaseList) = (self.client.configuration.database, DatabaseList(self.client))
+    package func run(
+        inDatabases names: DqliteQuery, migrations: DqliteMigrations,
+        open: @escaping @Sendable (String) async throws -> Target
+    ) async {
+        let main: String = self.client.configuration.database
+        let list: DatabaseList = DatabaseList(self.client, migrations)
         await withDiscardingTaskGroup { group in
             await self.retrying(in: main) { backoff in
                 for try await rows in self.client.observe(names, file: self.file, line: self.line) {
@@ -31,20 +35,20 @@ extension JobRunner {
         let name: String = String(decoding: bytes, as: UTF8.self)
         while !Task.isCancelled, let removal = list.nextRemoval(of: bytes) {
             await withDiscardingTaskGroup { group in
-                group.addTask { await self.run(in: name, taking: list.openings, open) }
+                group.addTask { await self.run(in: name, of: list, open) }
                 _ = await removal.wait(onCancel: {})
                 group.cancelAll()
             }
         }
     }
 
-    private func run(in name: String, taking turns: Turns, _ open: (String) async throws -> Target) async {
+    private func run(in name: String, of list: DatabaseList, _ open: (String) async throws -> Target) async {
         var (pause, wasMissing): (Duration, Bool) = (.zero, false)
         await self.run(in: name) {
             while true {
                 await self.client.board.eventLoop.wait(for: exchange(&pause, with: .zero))
                 try Task.checkCancellation()
-                try await turns.take(until: .distantFuture)
+                let turns: Turns = try await list.takeTurn(toOpen: name)
                 defer { turns.release() }
                 let start: NIODeadline = self.client.now
                 do {
@@ -67,10 +71,27 @@ extension JobRunner {
 /// Gives each listed database one task, even if its name returns before that task has ended. Names are bytes.
 private final class DatabaseList: Sendable {
     private let state: Mutex<(listed: Set<[UInt8]>, tasks: [[UInt8]: Completion<Void>])> = Mutex(([], [:]))
-    /// Limits the databases that are being opened, so that their migrations leave room for those of requests.
-    let openings: Turns
+    private let client: DqliteClient
+    private let migrations: DqliteMigrations
+    private let opening: Turns
+    /// Limits the migrations, so that they leave room for those of requests.
+    private let migrating: Turns
 
-    init(_ client: DqliteClient) { self.openings = Turns(limit: 16, eventLoop: client.board.eventLoop) }
+    init(_ client: DqliteClient, _ migrations: DqliteMigrations) {
+        (self.client, self.migrations) = (client, migrations)
+        self.opening = Turns(limit: 16, eventLoop: client.board.eventLoop)
+        self.migrating = Turns(limit: 16, eventLoop: client.board.eventLoop)
+    }
+
+    /// Waits for a turn, which the caller must release. A database that has its migrations never waits for others'.
+    func takeTurn(toOpen name: String) async throws -> Turns {
+        try await self.opening.take(until: .distantFuture)
+        let database: DqliteClient = self.client.sharingConnections(with: name, requiresDatabase: true)
+        guard (try? await database.lacks(self.migrations)) == true else { return self.opening }
+        self.opening.release()
+        try await self.migrating.take(until: .distantFuture)
+        return self.migrating
+    }
 
     /// Returns the names that need a new task.
     func replace(with names: Set<[UInt8]>) -> Set<[UInt8]> {

@@ -28,6 +28,8 @@ struct JobSchedule {
     private var streak: Int = 0
     /// Until this time, new rows go first. Slow retries thus take at most half of the time from them.
     private var endOfYield: NIODeadline = .distantPast
+    /// Whether the last job was a retry. However short it was, a new row goes next.
+    private var hasRetried: Bool = false
 
     /// The number of rows to read next, which reaches past the failed ones.
     var limit: Int { min(2 * self.retries.count + 1, Self.maximumRows) }
@@ -51,8 +53,7 @@ struct JobSchedule {
         if !self.rows.contains(where: { $0.key == key && Self.digest(of: $0.row) == digest }) {
             // A row that keeps changing, but stays due, must let the others run.
             self.streak = key.rank < counts[key.id, default: 0] ? self.streak + 1 : 0
-            let yields: Bool = self.streak > 0 && self.streak.isMultiple(of: 16)
-            self.retries[key] = yields ? Retry(due: now + .milliseconds(250)) : nil
+            self.retries[key] = self.streak >= 16 ? Retry(due: now) : nil
         } else if self.retries[key] == nil {
             // An equal row may have replaced it, because SQLite reuses IDs.
             self.retries[key] = Retry(due: now)
@@ -69,12 +70,13 @@ struct JobSchedule {
         let new: [(key: Key, row: DqliteRow)] = self.rows.filter { self.retries[$0.key] == nil }
         let old: [(key: Key, row: DqliteRow)] = self.rows.filter { due($0.key) <= now }
             .sorted { due($0.key) < due($1.key) }
-        return now < self.endOfYield ? new + old : old + new
+        return self.hasRetried || now < self.endOfYield ? new + old : old + new
     }
 
     /// Records that the closure has run for a row.
     mutating func record(_ key: Key, _ row: DqliteRow, succeeded: Bool, from start: NIODeadline, to now: NIODeadline) {
-        if self.retries[key] != nil { self.endOfYield = now + (now - start) }
+        self.hasRetried = self.retries[key] != nil
+        if self.hasRetried { self.endOfYield = now + (now - start) }
         if succeeded { self.finished = (key, Self.digest(of: row)) } else { self.postpone(key, at: now) }
     }
 

@@ -5,8 +5,8 @@ import Synchronization
 
 /// Delivers the rows of the table `event` to any number of subscribers, with one live query on each instance.
 ///
-/// The feed only wakes the subscribers of the inboxes that have new events. Each reads at its own pace, so the events of
-/// a slow subscriber wait in the table, and not in memory.
+/// The feed only wakes the subscribers of the inboxes that have new events. Each reads at its own pace, so the events
+/// of a slow subscriber wait in the table, and not in memory.
 final class Feed: ServiceLifecycle.Service {
     typealias Event = (id: Int, text: String)
     typealias Subscriber = AsyncThrowingStream<Void, any Error>.Continuation
