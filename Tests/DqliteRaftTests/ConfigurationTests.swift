@@ -49,7 +49,7 @@ import Testing
         let old = Configuration(servers: servers)
         #expect(throws: RaftError.changeInProgress) { try old.applying(.raise(.newest, supportedBy: [NodeID(1)])) }
         let raised = try old.applying(.raise(.newest, supportedBy: [NodeID(1), NodeID(2)]))
-        #expect(old.encoded()[0] == 2 && raised.encoded()[0] == 5)
+        #expect(old.encoded()[0] == 2 && raised.encoded()[0] == 6)
         #expect(try Configuration(decoding: raised.applying(.remove(NodeID(2))).encoded()).version == .newest)
     }
 

@@ -87,6 +87,7 @@ private final class DatabaseList: Sendable {
     func takeTurn(toOpen name: String) async throws -> Turns {
         try await self.opening.take(until: .distantFuture)
         let database: DqliteClient = self.client.sharingConnections(with: name, requiresDatabase: true)
+        // Opening the database reports the same error.
         guard (try? await database.lacks(self.migrations)) == true else { return self.opening }
         self.opening.release()
         try await self.migrating.take(until: .distantFuture)

@@ -34,6 +34,7 @@ import Testing
             "Unread rows on the disk": Self.size(PartQueue.maximumFileSize),
             "Closures of live queries": "\(Evaluations.limit)",
             "Pages that a live query tracks": "\(ChangeWatchers.maximumPages)",
+            "Rows that `runJobs` reads at a time": "\(JobSchedule.maximumRows)",
             "SQL and parameters that a node checks for `observe(query)`": Self.size(Observer<Int>.maximumCheckSize),
             "Databases that migrate": "\(SharedMigrations.limit)",
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
