@@ -1,4 +1,5 @@
 @_exported public import DqliteClient
+import DqliteEngine
 import DqliteLogging
 @_exported public import DqliteNode
 public import Logging
@@ -54,7 +55,10 @@ public final class DqliteDatabase: Service {
         client.connection.dial = client.connection.dial ?? configuration.node.dial
         client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
         let newest = node.newestIndex
-        self.client = DqliteClient(configuration: client, logger: logger, definitions: NodeDefinitions(node: node)) {
+        self.client = DqliteClient(
+            configuration: client, logger: logger, definitions: NodeDefinitions(node: node),
+            writerExecutor: WriterThreads.shared
+        ) {
             newest.value
         } localNode: { [weak node] address, limits, eventLoop in
             guard let caller = node?.makeCaller(on: eventLoop), caller.address == address.description else {

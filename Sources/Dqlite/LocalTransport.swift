@@ -88,6 +88,11 @@ final class LocalTransport: LinkTransport {
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
+        guard request.isAwaited, request.sessionID != 0 else { return self.admit(request, reply: reply) }
+        WriterThreads.send { self.admit(request, reply: reply) }
+    }
+
+    private func admit(_ request: OutgoingRequest, reply: Reply) {
         guard !reply.isOver, let header = request.header else { return }
         if request.closedSession != 0 { self.fail(with: .sessionIsClosed) { $0.sessionID == request.closedSession } }
         let admission = self.state.withLock { state -> Result<RequestScheduler.Admission, DqliteError> in

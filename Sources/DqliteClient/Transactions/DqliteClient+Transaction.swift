@@ -60,7 +60,10 @@ extension DqliteClient {
                     let end = try? await session.connection.readSnapshot(current, options, file, line, body)
                     return try end?.get()
                 }
-                return try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
+                let writesHere: Bool = kind == .write && session.connection.link.isLocal
+                return try await preferring(writesHere ? self.dialer.writerExecutor : nil) {
+                    try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
+                }
             }
         } catch {
             throw error.at(file: file, line: line)
