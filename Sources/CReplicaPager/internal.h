@@ -144,6 +144,8 @@ void rp_wal_index_destroy(rp_wal_index *index);
 uint8_t *rp_wal_index_region(rp_wal_index *index, int number, bool extend); // NULL if missing or out of memory
 int rp_wal_index_reserve(rp_wal_index *index, uint32_t first, uint32_t last);
 void rp_wal_index_append(rp_wal_index *index, uint32_t frame, uint32_t pgno); // call rp_wal_index_reserve first
+// Returns the newest frame of a page that is above `after` and at most `last`, or 0. A snapshot must contain them.
+uint32_t rp_wal_index_find(rp_wal_index *index, uint32_t pgno, uint32_t after, uint32_t last);
 WalIndexHdr rp_wal_index_header(rp_wal_index *index); // call this only while nothing can write the header
 uint32_t rp_wal_index_mxFrame(rp_wal_index *index);
 uint32_t rp_wal_index_nBackfill(rp_wal_index *index);
@@ -295,7 +297,9 @@ typedef struct rp_read_ahead {
 bool rp_read_ahead_take(rp_read_ahead *ahead, rp_database *database, uint32_t pgno, void *bytes, bool may_block);
 void rp_read_ahead_end(rp_read_ahead *ahead); // frees the pages
 
-// MARK: main_file.c, wal_file.c, vfs.c
+// MARK: main_file.c, private_file.c, wal_file.c, vfs.c, clock.c
+
+#define VERSION_OFFSET 24 // in page 1
 
 // See rp_connection_record_reads.
 typedef struct rp_read_record {
@@ -319,6 +323,8 @@ struct rp_main_file {
     rp_commits commits;
     rp_read_record record;
     uint8_t version[16]; // bytes 24 to 39 of page 1, as this connection last read them
+    WalIndexHdr header;  // this and `nBackfill` describe the snapshot of a private copy
+    uint32_t nBackfill;
     rp_read_ahead ahead;
     pthread_mutex_t reading; // held while reading a frame's page; rp_view_shed locks it to free pages
     rp_main_file *next;
@@ -345,6 +351,14 @@ int rp_main_file_count_read(rp_main_file *file, uint32_t pgno); // call this bef
 int rp_main_file_end_read(rp_main_file *file, int rc);
 void rp_main_file_save_version(rp_main_file *file, const uint8_t *page); // call this after reading page 1
 rp_main_file *rp_main_file_of(struct sqlite3 *connection); // NULL if the connection uses another VFS
+void rp_main_file_end_snapshot(rp_main_file *file);
+int rp_main_file_close(sqlite3_file *base);
+int rp_main_file_write(sqlite3_file *base, const void *bytes, int count, sqlite3_int64 offset); // always fails
+int rp_main_file_truncate(sqlite3_file *base, sqlite3_int64 size);                              // always fails
+int rp_main_file_control(sqlite3_file *base, int operation, void *argument);
+extern const sqlite3_io_methods rp_private_methods;
+int rp_frame_read(rp_main_file *file, rp_frame *frame, void *bytes, int count, int at);
+int rp_vfs_current_time(sqlite3_vfs *base, sqlite3_int64 *out);
 void rp_wal_file_init(rp_wal_file *file, rp_main_file *main);
 int rp_vfs_init(rp_vfs *vfs, rp_database *database, rp_view_kind kind);
 void rp_vfs_unregister(rp_vfs *vfs);
@@ -465,7 +479,7 @@ void rp_checksum_file_write(rp_checksums *checksums, rp_commit state, const uint
 struct rp_database {
     rp_file file;
     rp_checksums checksums;
-    rp_vfs vfs[2]; // indexed by rp_view_kind
+    rp_vfs vfs[RP_PRIVATE + 1]; // indexed by rp_view_kind
     atomic_uint maximum_transaction_pages;
     uint32_t memory_pages;
     bool quota_grows;

@@ -6,8 +6,6 @@
 
 #include "internal.h"
 
-#define VERSION_OFFSET 24
-
 static void unlock_write(rp_main_file *file) {
     if (!file->is_writer) return;
     pthread_mutex_lock(&file->view->mutex);
@@ -15,17 +13,17 @@ static void unlock_write(rp_main_file *file) {
     pthread_mutex_unlock(&file->view->mutex);
 }
 
-static void unlock_read(rp_main_file *file) {
+void rp_main_file_end_snapshot(rp_main_file *file) {
     rp_snapshot_close(file->view, &file->snapshot);
     rp_read_ahead_end(&file->ahead);
 }
 
-static int main_close(sqlite3_file *base) {
+int rp_main_file_close(sqlite3_file *base) {
     rp_main_file *file = (rp_main_file *)base;
     rp_view *view = file->view;
     rp_database *database = view->database;
     unlock_write(file);
-    unlock_read(file);
+    rp_main_file_end_snapshot(file);
     pthread_mutex_lock(&view->mutex);
     for (rp_main_file **link = &view->connections; *link != NULL; link = &(*link)->next) {
         if (*link != file) continue;
@@ -95,12 +93,12 @@ static int main_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 o
     return rp_main_file_end_read(file, rc);
 }
 
-static int main_write(sqlite3_file *base, const void *bytes, int count, sqlite3_int64 offset) {
+int rp_main_file_write(sqlite3_file *base, const void *bytes, int count, sqlite3_int64 offset) {
     (void)base, (void)bytes, (void)count, (void)offset;
     return SQLITE_IOERR_WRITE;
 }
 
-static int main_truncate(sqlite3_file *base, sqlite3_int64 size) {
+int rp_main_file_truncate(sqlite3_file *base, sqlite3_int64 size) {
     (void)base, (void)size;
     return SQLITE_IOERR_TRUNCATE;
 }
@@ -164,7 +162,7 @@ static bool is_forbidden_pragma(const char *name, const char *value) {
     return false;
 }
 
-static int main_file_control(sqlite3_file *base, int operation, void *argument) {
+int rp_main_file_control(sqlite3_file *base, int operation, void *argument) {
     rp_main_file *file = (rp_main_file *)base;
     if (operation == SQLITE_FCNTL_VFSNAME) {
         *(char **)argument = sqlite3_mprintf("replica/%s", file->view->kind == RP_OVERLAY ? "overlay" : "committed");
@@ -216,7 +214,7 @@ static int main_shm_lock(sqlite3_file *base, int first, int count, int flags) {
         if (flags & SQLITE_SHM_EXCLUSIVE) return lock_exclusive(file, first);
         if (is_read_lock) rp_snapshot_open(file->view, &file->snapshot);
     } else if (is_read_lock) {
-        unlock_read(file);
+        rp_main_file_end_snapshot(file);
     } else if (first == WAL_WRITE_LOCK && file->is_writer) {
         // Capture the transaction when SQLite releases the WRITE lock. At this point, the header is published, nothing
         // can fail anymore, and mxFrame excludes everything that was rolled back.
@@ -237,23 +235,23 @@ static int main_shm_unmap(sqlite3_file *base, int delete) {
     rp_main_file *file = (rp_main_file *)base;
     (void)delete;
     unlock_write(file);
-    unlock_read(file);
+    rp_main_file_end_snapshot(file);
     return SQLITE_OK;
 }
 
 // Version 2 has no xFetch, so PRAGMA mmap_size has no effect.
 static const sqlite3_io_methods main_methods = {
     .iVersion = 2,
-    .xClose = main_close,
+    .xClose = rp_main_file_close,
     .xRead = main_read,
-    .xWrite = main_write,
-    .xTruncate = main_truncate,
+    .xWrite = rp_main_file_write,
+    .xTruncate = rp_main_file_truncate,
     .xSync = rp_any_sync,
     .xFileSize = main_file_size,
     .xLock = rp_any_lock,
     .xUnlock = rp_any_unlock,
     .xCheckReservedLock = rp_any_check_reserved_lock,
-    .xFileControl = main_file_control,
+    .xFileControl = rp_main_file_control,
     .xSectorSize = rp_any_sector_size,
     .xDeviceCharacteristics = rp_any_device_characteristics,
     .xShmMap = main_shm_map,
@@ -281,6 +279,6 @@ void rp_main_file_init(rp_main_file *file, rp_view *view) {
 rp_main_file *rp_main_file_of(struct sqlite3 *connection) {
     sqlite3_file *file = NULL;
     int rc = sqlite3_file_control(connection, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-    if (rc != SQLITE_OK || file == NULL || file->pMethods != &main_methods) return NULL;
-    return (rp_main_file *)file;
+    if (rc != SQLITE_OK || file == NULL) return NULL;
+    return file->pMethods == &main_methods || file->pMethods == &rp_private_methods ? (rp_main_file *)file : NULL;
 }

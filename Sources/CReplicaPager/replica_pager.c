@@ -17,7 +17,7 @@ void rp_fail(const char *condition, const char *file, int line) {
 // MARK: Opening
 
 static void unregister(rp_database *database) {
-    for (int kind = 0; kind < 2; kind++) {
+    for (int kind = 0; kind <= RP_PRIVATE; kind++) {
         rp_vfs_unregister(&database->vfs[kind]);
         database->vfs[kind].database = NULL;
     }
@@ -59,11 +59,10 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
         database->committed = rp_view_create(database, RP_COMMITTED);
         if (database->committed == NULL) rc = SQLITE_NOMEM;
     }
-    if (rc == SQLITE_OK) {
-        rp_wal_index_publish(&database->committed->index, 0, database->checksums.nPage);
-        rc = rp_vfs_init(&database->vfs[RP_COMMITTED], database, RP_COMMITTED);
+    if (rc == SQLITE_OK) rp_wal_index_publish(&database->committed->index, 0, database->checksums.nPage);
+    for (int kind = 0; kind <= RP_PRIVATE && rc == SQLITE_OK; kind++) {
+        rc = rp_vfs_init(&database->vfs[kind], database, (rp_view_kind)kind);
     }
-    if (rc == SQLITE_OK) rc = rp_vfs_init(&database->vfs[RP_OVERLAY], database, RP_OVERLAY);
     if (rc != SQLITE_OK) {
         free_database(database);
         return rc;

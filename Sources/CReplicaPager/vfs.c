@@ -1,5 +1,5 @@
-// Two VFSes for each database, one for each view, and the connections that use them. They can open only the database
-// file and its WAL; temporary files go to the system's default VFS. Each VFS is registered under its own name.
+// The VFSes of a database, one for each kind of view, and the connections that use them. They can open only the
+// database file and its WAL; temporary files go to the system's default VFS. Each VFS is registered under its own name.
 
 #include <stdio.h>
 #include <string.h>
@@ -22,8 +22,9 @@ static bool is_ours(rp_vfs *vfs, const char *name, const char *suffix) {
 
 static int open_main(rp_vfs *vfs, rp_main_file *file) {
     rp_database *database = vfs->database;
-    if (vfs->kind == RP_COMMITTED) {
+    if (vfs->kind != RP_OVERLAY) {
         rp_main_file_init(file, database->committed);
+        if (vfs->kind == RP_PRIVATE) file->base.pMethods = &rp_private_methods;
         return SQLITE_OK;
     }
     pthread_mutex_lock(&database->overlay_mutex);
@@ -58,8 +59,9 @@ static int vfs_delete(sqlite3_vfs *base, const char *name, int sync) {
 // Reports that the WAL exists, so that SQLite uses the WAL even before it has read page 1 (see pagerOpenWalIfPresent).
 static int vfs_access(sqlite3_vfs *base, const char *name, int flags, int *out) {
     rp_vfs *vfs = (rp_vfs *)base;
-    *out = is_ours(vfs, name, "-wal") || is_ours(vfs, name, "");
-    if (*out || is_ours(vfs, name, "-journal")) return SQLITE_OK;
+    bool is_wal = is_ours(vfs, name, "-wal");
+    *out = (is_wal && vfs->kind != RP_PRIVATE) || is_ours(vfs, name, "");
+    if (*out || is_wal || is_ours(vfs, name, "-journal")) return SQLITE_OK;
     return vfs->real->xAccess(vfs->real, name, flags, out);
 }
 
@@ -75,11 +77,11 @@ static int vfs_full_pathname(sqlite3_vfs *base, const char *name, int size, char
 int rp_vfs_init(rp_vfs *vfs, rp_database *database, rp_view_kind kind) {
     sqlite3_vfs *real = sqlite3_vfs_find(NULL);
     if (real == NULL) return SQLITE_ERROR;
-    vfs->base = *real; // keep its functions for random numbers, time, and sleeping
+    vfs->base = *real; // keep its functions for random numbers and sleeping
     vfs->real = real;
     vfs->database = database;
     vfs->kind = kind;
-    const char *view = kind == RP_OVERLAY ? "overlay" : "committed";
+    const char *view = kind == RP_OVERLAY ? "overlay" : kind == RP_PRIVATE ? "private" : "committed";
     snprintf(vfs->name, sizeof vfs->name, "replica-%p-%s", (void *)database, view);
     vfs->base.zName = vfs->name;
     vfs->base.pNext = NULL;
@@ -91,6 +93,7 @@ int rp_vfs_init(rp_vfs *vfs, rp_database *database, rp_view_kind kind) {
     vfs->base.xDelete = vfs_delete;
     vfs->base.xAccess = vfs_access;
     vfs->base.xFullPathname = vfs_full_pathname;
+    if (real->iVersion >= 2 && real->xCurrentTimeInt64 != NULL) vfs->base.xCurrentTimeInt64 = rp_vfs_current_time;
     return SQLITE_OK;
 }
 
@@ -151,6 +154,9 @@ int rp_connection_open(rp_database *database, rp_view_kind kind, sqlite3 **out) 
     // rp_any_device_characteristics).
     if (rc == SQLITE_OK) rc = run_pragma(connection, "PRAGMA synchronous=FULL");
     if (rc == SQLITE_OK && kind == RP_COMMITTED) rc = sqlite3_exec(connection, "PRAGMA query_only=1", NULL, NULL, NULL);
+    if (rc == SQLITE_OK && kind == RP_PRIVATE) {
+        rc = run_pragma(connection, "PRAGMA journal_mode=MEMORY; PRAGMA cache_spill=OFF");
+    }
     if (rc != SQLITE_OK) {
         sqlite3_close(connection);
         return rc;

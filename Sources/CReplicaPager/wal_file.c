@@ -51,7 +51,7 @@ static int read_spilled(rp_main_file *file, rp_page *page, void *bytes, int coun
     return rc;
 }
 
-static int read_page(rp_main_file *file, rp_frame *frame, void *bytes, int count, int at) {
+int rp_frame_read(rp_main_file *file, rp_frame *frame, void *bytes, int count, int at) {
     pthread_mutex_lock(&file->reading);
     rp_page *page = atomic_load_explicit(&frame->page, memory_order_acquire);
     rp_page *spilled = page != NULL && page->slot > 0 ? rp_page_retain(page) : NULL;
@@ -92,7 +92,7 @@ static int wal_read(sqlite3_file *base, void *bytes, int count, sqlite3_int64 of
             if (stored > 0) memcpy(to, frame->header + part.at, stored);
         } else {
             int rc = rp_main_file_count_read(file, get4byte(frame->header));
-            if (rc == SQLITE_OK) rc = read_page(file, frame, to, part.count, part.at - WAL_FRAME_HDRSIZE);
+            if (rc == SQLITE_OK) rc = rp_frame_read(file, frame, to, part.count, part.at - WAL_FRAME_HDRSIZE);
             if (rc != SQLITE_OK) return rp_main_file_end_read(file, rc);
             if (part.count == RP_PAGE_SIZE && get4byte(frame->header) == 1) rp_main_file_save_version(file, to);
         }

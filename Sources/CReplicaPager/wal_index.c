@@ -70,30 +70,59 @@ int rp_wal_index_reserve(rp_wal_index *index, uint32_t first, uint32_t last) {
 
 // MARK: Hash tables
 
+// The hash table of the frames after iZero.
+typedef struct hash_table {
+    uint16_t *aHash;
+    uint32_t *aPgno;
+    uint32_t iZero;
+} hash_table;
+
+static hash_table table_of_region(rp_wal_index *index, int number) {
+    uint8_t *region = rp_wal_index_region(index, number, false);
+    RP_REQUIRE(region != NULL);
+    hash_table table = {.aHash = (uint16_t *)(region + HASHTABLE_OFFSET), .aPgno = (uint32_t *)region, .iZero = 0};
+    if (number == 0) {
+        table.aPgno += WALINDEX_HDR_SIZE / sizeof(uint32_t);
+    } else {
+        table.iZero = (uint32_t)(HASHTABLE_NPAGE_ONE + (uint32_t)(number - 1) * HASHTABLE_NPAGE);
+    }
+    return table;
+}
+
+static uint32_t first_key(uint32_t pgno) { return (pgno * HASHTABLE_HASH_1) & (HASHTABLE_NSLOT - 1); }
+static uint32_t next_key(uint32_t key) { return (key + 1) & (HASHTABLE_NSLOT - 1); }
+
+// Searches like walFindFrame(), while frames are added. At least half of the slots are empty, so each chain ends.
+uint32_t rp_wal_index_find(rp_wal_index *index, uint32_t pgno, uint32_t after, uint32_t last) {
+    if (last <= after) return 0;
+    uint32_t found = 0;
+    for (int number = region_of_frame(last); found == 0 && number >= region_of_frame(after + 1); number--) {
+        hash_table table = table_of_region(index, number);
+        uint32_t key = first_key(pgno), idx;
+        for (; (idx = __atomic_load_n(&table.aHash[key], __ATOMIC_ACQUIRE)) != 0; key = next_key(key)) {
+            uint32_t frame = table.iZero + idx;
+            if (frame > after && frame <= last && frame > found && table.aPgno[idx - 1] == pgno) found = frame;
+        }
+    }
+    return found;
+}
+
 // Adds a frame to the hash tables, like walIndexAppend(). There are never leftover entries above mxFrame to remove,
 // because appended frames are never rolled back.
 void rp_wal_index_append(rp_wal_index *index, uint32_t frame, uint32_t pgno) {
-    int number = region_of_frame(frame);
-    uint8_t *region = rp_wal_index_region(index, number, false);
-    RP_REQUIRE(region != NULL);
-    uint16_t *aHash = (uint16_t *)(region + HASHTABLE_OFFSET);
-    uint32_t *aPgno = (uint32_t *)region;
-    uint32_t iZero = 0;
-    if (number == 0) {
-        aPgno += WALINDEX_HDR_SIZE / sizeof(uint32_t);
-    } else {
-        iZero = (uint32_t)(HASHTABLE_NPAGE_ONE + (uint32_t)(number - 1) * HASHTABLE_NPAGE);
-    }
-    uint32_t idx = frame - iZero;
+    hash_table table = table_of_region(index, region_of_frame(frame));
+    uint16_t *aHash = table.aHash;
+    uint32_t *aPgno = table.aPgno;
+    uint32_t idx = frame - table.iZero;
     if (idx == 1) {
         // This is the first frame of the region, so clear the entries from the last use of this half. No reader
         // needs them, because a snapshot with these frames would have prevented the switch.
         memset(aPgno, 0, (size_t)((uint8_t *)(aHash + HASHTABLE_NSLOT) - (uint8_t *)aPgno));
     }
-    uint32_t key = (pgno * HASHTABLE_HASH_1) & (HASHTABLE_NSLOT - 1);
+    uint32_t key = first_key(pgno);
     for (uint32_t collisions = 0; aHash[key] != 0; collisions++) {
         RP_REQUIRE(collisions < idx);
-        key = (key + 1) & (HASHTABLE_NSLOT - 1);
+        key = next_key(key);
     }
     __atomic_store_n(&aPgno[idx - 1], pgno, __ATOMIC_RELAXED);
     __atomic_store_n(&aHash[key], (uint16_t)idx, __ATOMIC_RELEASE);

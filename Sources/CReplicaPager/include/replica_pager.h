@@ -275,7 +275,9 @@ void rp_copy_end(rp_copy *copy);
 
 // MARK: Connections
 
-typedef enum rp_view_kind { RP_COMMITTED = 0, RP_OVERLAY = 1 } rp_view_kind;
+/// With RP_PRIVATE, each transaction has its own copy of the committed view. It can change that copy in memory, but its
+/// COMMIT fails with SQLITE_BUSY.
+typedef enum rp_view_kind { RP_COMMITTED = 0, RP_OVERLAY = 1, RP_PRIVATE = 2 } rp_view_kind;
 
 /// Opens a connection to a view. The connection uses extended result codes, never checkpoints, and has no mutex. Its
 /// syncs do nothing, because the consensus log makes transactions durable. On the committed view, it is `query_only`.
@@ -326,6 +328,12 @@ int rp_connection_take_failed_read(struct sqlite3 *connection);
 /// SQLite's cache do not count, and numbers can repeat. Pass NULL to stop. Returns the number of reads since the last
 /// call, which can exceed the capacity.
 uint64_t rp_connection_record_reads(struct sqlite3 *connection, uint32_t *pages, uint32_t capacity);
+
+/// Returns the time of SQLite's clock, in milliseconds since 1970.
+int64_t rp_system_time(void);
+
+/// Sets the time that statements see on the calling thread, in milliseconds since 1970. With 0, they see the clock.
+void rp_fix_time(int64_t milliseconds);
 
 // MARK: Overlay and batches
 
