@@ -166,7 +166,8 @@ let package = Package(
         .target(
             name: "Dqlite",
             dependencies: [
-                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol", logging, nioCore,
+                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol", "DqliteWire", logging,
+                nioCore,
                 serviceLifecycle,
             ],
             swiftSettings: settings),

@@ -592,6 +592,186 @@ void   dqlite__checked_read__free_unpacked
   assert(message->base.descriptor == &dqlite__checked_read__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__begin_turn_request__init
+                     (Dqlite__BeginTurnRequest         *message)
+{
+  static const Dqlite__BeginTurnRequest init_value = DQLITE__BEGIN_TURN_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__begin_turn_request__get_packed_size
+                     (const Dqlite__BeginTurnRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__begin_turn_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__begin_turn_request__pack
+                     (const Dqlite__BeginTurnRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__begin_turn_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__begin_turn_request__pack_to_buffer
+                     (const Dqlite__BeginTurnRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__begin_turn_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__BeginTurnRequest *
+       dqlite__begin_turn_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__BeginTurnRequest *)
+     protobuf_c_message_unpack (&dqlite__begin_turn_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__begin_turn_request__free_unpacked
+                     (Dqlite__BeginTurnRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__begin_turn_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__turn_response__init
+                     (Dqlite__TurnResponse         *message)
+{
+  static const Dqlite__TurnResponse init_value = DQLITE__TURN_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__turn_response__get_packed_size
+                     (const Dqlite__TurnResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__turn_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__turn_response__pack
+                     (const Dqlite__TurnResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__turn_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__turn_response__pack_to_buffer
+                     (const Dqlite__TurnResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__turn_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__TurnResponse *
+       dqlite__turn_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__TurnResponse *)
+     protobuf_c_message_unpack (&dqlite__turn_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__turn_response__free_unpacked
+                     (Dqlite__TurnResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__turn_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__replay_request__init
+                     (Dqlite__ReplayRequest         *message)
+{
+  static const Dqlite__ReplayRequest init_value = DQLITE__REPLAY_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__replay_request__get_packed_size
+                     (const Dqlite__ReplayRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__replay_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__replay_request__pack
+                     (const Dqlite__ReplayRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__replay_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__replay_request__pack_to_buffer
+                     (const Dqlite__ReplayRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__replay_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ReplayRequest *
+       dqlite__replay_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ReplayRequest *)
+     protobuf_c_message_unpack (&dqlite__replay_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__replay_request__free_unpacked
+                     (Dqlite__ReplayRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__replay_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__replayed_statement__init
+                     (Dqlite__ReplayedStatement         *message)
+{
+  static const Dqlite__ReplayedStatement init_value = DQLITE__REPLAYED_STATEMENT__INIT;
+  *message = init_value;
+}
+size_t dqlite__replayed_statement__get_packed_size
+                     (const Dqlite__ReplayedStatement *message)
+{
+  assert(message->base.descriptor == &dqlite__replayed_statement__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__replayed_statement__pack
+                     (const Dqlite__ReplayedStatement *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__replayed_statement__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__replayed_statement__pack_to_buffer
+                     (const Dqlite__ReplayedStatement *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__replayed_statement__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ReplayedStatement *
+       dqlite__replayed_statement__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ReplayedStatement *)
+     protobuf_c_message_unpack (&dqlite__replayed_statement__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__replayed_statement__free_unpacked
+                     (Dqlite__ReplayedStatement *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__replayed_statement__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__query_sqlrequest__init
                      (Dqlite__QuerySQLRequest         *message)
 {
@@ -3620,6 +3800,289 @@ const ProtobufCMessageDescriptor dqlite__checked_read__descriptor =
   dqlite__checked_read__field_indices_by_name,
   2,  dqlite__checked_read__number_ranges,
   (ProtobufCMessageInit) dqlite__checked_read__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__begin_turn_request__field_descriptors[1] =
+{
+  {
+    "ticket",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__BeginTurnRequest, ticket),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__begin_turn_request__field_indices_by_name[] = {
+  0,   /* field[0] = ticket */
+};
+static const ProtobufCIntRange dqlite__begin_turn_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__begin_turn_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.BeginTurnRequest",
+  "BeginTurnRequest",
+  "Dqlite__BeginTurnRequest",
+  "dqlite",
+  sizeof(Dqlite__BeginTurnRequest),
+  1,
+  dqlite__begin_turn_request__field_descriptors,
+  dqlite__begin_turn_request__field_indices_by_name,
+  1,  dqlite__begin_turn_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__begin_turn_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__turn_response__field_descriptors[5] =
+{
+  {
+    "index",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__TurnResponse, index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "tickets",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_UINT64,
+    offsetof(Dqlite__TurnResponse, n_tickets),
+    offsetof(Dqlite__TurnResponse, tickets),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "time_ms",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__TurnResponse, time_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "wait_microseconds",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__TurnResponse, wait_microseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "sqlite_version",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__TurnResponse, sqlite_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__turn_response__field_indices_by_name[] = {
+  0,   /* field[0] = index */
+  4,   /* field[4] = sqlite_version */
+  1,   /* field[1] = tickets */
+  2,   /* field[2] = time_ms */
+  3,   /* field[3] = wait_microseconds */
+};
+static const ProtobufCIntRange dqlite__turn_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__turn_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.TurnResponse",
+  "TurnResponse",
+  "Dqlite__TurnResponse",
+  "dqlite",
+  sizeof(Dqlite__TurnResponse),
+  5,
+  dqlite__turn_response__field_descriptors,
+  dqlite__turn_response__field_indices_by_name,
+  1,  dqlite__turn_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__turn_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__replay_request__field_descriptors[2] =
+{
+  {
+    "sql",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayRequest, sql),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "statements",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ReplayRequest, n_statements),
+    offsetof(Dqlite__ReplayRequest, statements),
+    &dqlite__replayed_statement__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__replay_request__field_indices_by_name[] = {
+  0,   /* field[0] = sql */
+  1,   /* field[1] = statements */
+};
+static const ProtobufCIntRange dqlite__replay_request__number_ranges[2 + 1] =
+{
+  { 2, 0 },
+  { 4, 1 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__replay_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ReplayRequest",
+  "ReplayRequest",
+  "Dqlite__ReplayRequest",
+  "dqlite",
+  sizeof(Dqlite__ReplayRequest),
+  2,
+  dqlite__replay_request__field_descriptors,
+  dqlite__replay_request__field_indices_by_name,
+  2,  dqlite__replay_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__replay_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__replayed_statement__field_descriptors[6] =
+{
+  {
+    "sql",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayedStatement, sql),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "parameters",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ReplayedStatement, n_parameters),
+    offsetof(Dqlite__ReplayedStatement, parameters),
+    &dqlite__value__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_query",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayedStatement, is_query),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "wants_declared_types",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayedStatement, wants_declared_types),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "time_ms",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayedStatement, time_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "digest",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReplayedStatement, digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__replayed_statement__field_indices_by_name[] = {
+  5,   /* field[5] = digest */
+  2,   /* field[2] = is_query */
+  1,   /* field[1] = parameters */
+  0,   /* field[0] = sql */
+  4,   /* field[4] = time_ms */
+  3,   /* field[3] = wants_declared_types */
+};
+static const ProtobufCIntRange dqlite__replayed_statement__number_ranges[1 + 1] =
+{
+  { 2, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor dqlite__replayed_statement__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ReplayedStatement",
+  "ReplayedStatement",
+  "Dqlite__ReplayedStatement",
+  "dqlite",
+  sizeof(Dqlite__ReplayedStatement),
+  6,
+  dqlite__replayed_statement__field_descriptors,
+  dqlite__replayed_statement__field_indices_by_name,
+  1,  dqlite__replayed_statement__number_ranges,
+  (ProtobufCMessageInit) dqlite__replayed_statement__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__query_sqlrequest__field_descriptors[3] =
@@ -7364,7 +7827,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[8] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[9] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -7374,11 +7837,12 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[8] =
   { "FEATURE_ATOMIC_BATCH", "DQLITE__FEATURE__FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_NAMED_SESSIONS", "DQLITE__FEATURE__FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_CHECKED_READS", "DQLITE__FEATURE__FEATURE_CHECKED_READS", 7 },
+  { "FEATURE_TURNS", "DQLITE__FEATURE__FEATURE_TURNS", 8 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 8}
+{0, 0},{0, 9}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[8] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[9] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
@@ -7387,6 +7851,7 @@ static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[8] =
   { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
   { "FEATURE_SHARED_CONNECTIONS", 1 },
+  { "FEATURE_TURNS", 8 },
   { "FEATURE_UNSPECIFIED", 0 },
 };
 const ProtobufCEnumDescriptor dqlite__feature__descriptor =
@@ -7396,9 +7861,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  8,
+  9,
   dqlite__feature__enum_values_by_number,
-  8,
+  9,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[58] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
 {
   {
     "request_id",
@@ -1015,6 +1015,30 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[58] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "begin_turn",
+    314,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, begin_turn),
+    &dqlite__begin_turn_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "replay",
+    315,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, replay),
+    &dqlite__replay_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -1112,13 +1136,14 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[58] =
   },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  55,   /* field[55] = accepts_early_response */
+  57,   /* field[57] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
   46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  54,   /* field[54] = awaits_change */
+  56,   /* field[56] = awaits_change */
   12,   /* field[12] = batch */
+  50,   /* field[50] = begin_turn */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
   11,   /* field[11] = close_session */
@@ -1137,7 +1162,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  53,   /* field[53] = holds_snapshot */
+  55,   /* field[55] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
@@ -1153,32 +1178,34 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   41,   /* field[41] = raise_version */
   4,   /* field[4] = read_consistency */
   30,   /* field[30] = remove */
+  51,   /* field[51] = replay */
   0,   /* field[0] = request_id */
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  50,   /* field[50] = sends_heartbeats */
+  52,   /* field[52] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  52,   /* field[52] = wants_commit_index */
-  51,   /* field[51] = wants_declared_types */
-  57,   /* field[57] = wants_digest */
-  56,   /* field[56] = wants_end */
+  54,   /* field[54] = wants_commit_index */
+  53,   /* field[53] = wants_declared_types */
+  59,   /* field[59] = wants_digest */
+  58,   /* field[58] = wants_end */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
-static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
+static const ProtobufCIntRange dqlite__request__number_ranges[6 + 1] =
 {
   { 1, 0 },
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 50 },
-  { 0, 58 }
+  { 314, 50 },
+  { 1000, 52 },
+  { 0, 60 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1188,10 +1215,10 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  58,
+  60,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
-  5,  dqlite__request__number_ranges,
+  6,  dqlite__request__number_ranges,
   (ProtobufCMessageInit) dqlite__request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -1353,7 +1380,7 @@ const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
   (ProtobufCMessageInit) dqlite__batch_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[22] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[23] =
 {
   {
     "request_id",
@@ -1619,6 +1646,18 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[22] =
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "turn",
+    306,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, turn),
+    &dqlite__turn_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__response__field_indices_by_name[] = {
   3,   /* field[3] = applied_index */
@@ -1641,16 +1680,18 @@ static const unsigned dqlite__response__field_indices_by_name[] = {
   9,   /* field[9] = servers */
   11,   /* field[11] = statement */
   17,   /* field[17] = status */
+  22,   /* field[22] = turn */
   18,   /* field[18] = verify */
   8,   /* field[8] = welcome */
 };
-static const ProtobufCIntRange dqlite__response__number_ranges[4 + 1] =
+static const ProtobufCIntRange dqlite__response__number_ranges[5 + 1] =
 {
   { 1, 0 },
   { 10, 4 },
   { 20, 6 },
   { 300, 17 },
-  { 0, 22 }
+  { 306, 22 },
+  { 0, 23 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1660,10 +1701,10 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  22,
+  23,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
-  4,  dqlite__response__number_ranges,
+  5,  dqlite__response__number_ranges,
   (ProtobufCMessageInit) dqlite__response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

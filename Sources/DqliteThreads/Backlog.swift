@@ -92,4 +92,7 @@ package struct Backlog: Sendable {
         self.overload?.lastSign = now
         return true
     }
+
+    /// Returns `true` while the queue refuses the calls that have waited too long.
+    package func isOverloaded(at now: Double) -> Bool { self.overload?.lasts(at: now) ?? false }
 }

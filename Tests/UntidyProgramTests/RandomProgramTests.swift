@@ -11,6 +11,13 @@ import UntidyPrograms
 @Suite(.exclusive) struct RandomProgramTests {
     private final class Findings: Sendable {
         let all = Mutex<[Finding]>([])
+        let turns = Mutex<[LockTurns]>([])
+
+        /// The number of writes on followers that were replayed as a whole, and of those that took the fallback.
+        var turnCounts: [String: Int] {
+            let counts = self.turns.withLock { $0.map(\.counts) }
+            return ["replayed": counts.reduce(0) { $0 + $1.replayed }, "moved": counts.reduce(0) { $0 + $1.moved }]
+        }
 
         /// Records an issue and returns `false` if there are any.
         @discardableResult
@@ -46,6 +53,8 @@ import UntidyPrograms
             let instances =
                 try cluster.ids.map { Instance("node \($0)", try cluster.database($0)) }
                 + [Instance("a remote client", clients[1], encoding: .protobuf), old, old]
+            let turns = try cluster.ids.compactMap { try cluster.database($0).client.lockTurns }
+            for turns in turns { turns.ignoreBalance() }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
                 for client in clients { group.addTask { await client.run() } }
@@ -53,6 +62,7 @@ import UntidyPrograms
                 var checker = try await ProgramChecker(instances, witness: clients[0]) { finding in
                     findings.all.withLock { $0.append(finding) }
                 }
+                findings.turns.withLock { $0 = turns }
                 await body(&checker, findings)
             }
         }
@@ -66,7 +76,7 @@ import UntidyPrograms
         while !seeds.isEmpty {
             // After a finding, a client may still have a lock, so the other programs get a new cluster.
             try await self.withChecker { checker, findings in
-                defer { counts.merge(checker.counts, uniquingKeysWith: +) }
+                defer { for part in [checker.counts, findings.turnCounts] { counts.merge(part, uniquingKeysWith: +) } }
                 while let seed = seeds.popFirst() {
                     let program = Program(seed: seed, mayTransfer: true)
                     await checker.check(program, on: seed)
@@ -79,6 +89,7 @@ import UntidyPrograms
         print("\(count) programs:", counts.sorted { $0.key < $1.key }.map { "\($1) \($0)" }.joined(separator: ", "))
         guard first == 1 && count >= 40 || count >= 500 else { return }
         for event in ["cancellation", "violatedConstraint", "transfer", "liveQuery"] { #expect(counts[event] != nil) }
+        for way in ["replayed", "moved"] { #expect(counts[way, default: 0] > 0) }
     }
 
     @Test func everyKindOfCallSucceedsOnEveryInstance() async throws {

@@ -7,6 +7,7 @@ package struct Reply: Sendable {
     private enum Base {
         case response(Completion<ReceivedResponse>)
         case parts(ResponseStream)
+        case callback(@Sendable (Result<ReceivedResponse, DqliteError>) -> Void)
     }
 
     private let base: Base
@@ -14,11 +15,17 @@ package struct Reply: Sendable {
     static func response(_ completion: Completion<ReceivedResponse>) -> Reply { Reply(base: .response(completion)) }
     static func parts(_ stream: ResponseStream) -> Reply { Reply(base: .parts(stream)) }
 
+    /// Returns a reply for a request with a single response, for which no task waits.
+    static func calling(_ body: @escaping @Sendable (Result<ReceivedResponse, DqliteError>) -> Void) -> Reply {
+        Reply(base: .callback(body))
+    }
+
     /// Whether the task has stopped waiting.
     package var isOver: Bool {
         switch self.base {
         case .response(let completion): completion.isOver
         case .parts(let stream): stream.isAbandoned
+        case .callback: false
         }
     }
 
@@ -27,6 +34,7 @@ package struct Reply: Sendable {
         switch self.base {
         case .response(let completion): completion.markSent()
         case .parts(let stream): stream.markSent()
+        case .callback: true
         }
     }
 
@@ -38,6 +46,7 @@ package struct Reply: Sendable {
     /// Ends the request with its last response.
     func succeed(_ response: ReceivedResponse) {
         if case .response(let completion) = self.base { return completion.complete(.success(response)) }
+        if case .callback(let body) = self.base { return body(.success(response)) }
         let body = response.decoded.map { ByteBuffer(bytes: $0.message.protobufBytes()) } ?? response.body
         self.append(ResultPart(body: body, wireSize: body.readableBytes), isLast: true)
     }
@@ -51,6 +60,7 @@ package struct Reply: Sendable {
         switch self.base {
         case .response(let completion): completion.complete(.failure(error))
         case .parts(let stream): stream.fail(error)
+        case .callback(let body): body(.failure(error))
         }
     }
 }

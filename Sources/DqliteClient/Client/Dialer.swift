@@ -24,6 +24,7 @@ struct Dialer: Sendable {
     var ownDefinitions: (any OwnDefinitions)?
     /// The threads on which that node runs the statements of a task without a switch.
     var writerExecutor: (any TaskExecutor)?
+    var lockTurns: LockTurns?
     /// Replaces TCP in tests.
     private let open: Open?
     /// The database that the client opens to recognize the leader at any address, or `nil` if it does not try that.

@@ -35,6 +35,8 @@ public final class DqliteConnection: DqliteQueryable {
     /// Whether each statement names the database, because session 0 has opened another one.
     private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
+    /// The route of the requests if the session exists for one transaction that runs in a turn.
+    let turn: Mutex<TurnTransaction?> = Mutex(nil)
     private let isClosed = Atomic(false)
     let manualTransaction: Mutex<ManualTransaction> = Mutex(ManualTransaction())
 
@@ -341,7 +343,7 @@ public final class DqliteConnection: DqliteQueryable {
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
             mayBeInTransaction: self.sessionID != 0 && self.manualTransaction.withLock { $0.mayBeOpen },
             database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
-            knowsResolve: self.opened.has(.resolve))
+            knowsResolve: self.opened.has(.resolve), turn: self.sessionID == 0 ? nil : self.turn.withLock { $0 })
     }
 
     var isOpen: Bool { !self.isClosed.load(ordering: .acquiring) && self.link.isActive }

@@ -38,6 +38,12 @@ struct Requester: Sendable {
     var snapshot: ReadFreshness?
     /// The turns of the transaction if the request is a write that a cancellation must not interrupt at once.
     var turnsOfWrite: TransactionTurns?
+    /// Receives the requests instead of the connection if the session's transaction runs in a turn.
+    var turn: TurnTransaction?
+
+    private func submit(_ request: OutgoingRequest, reply: Reply) {
+        if let turn { turn.submit(request, reply: reply) } else { self.link.submit(request, reply: reply) }
+    }
 
     /// The same requester for a request about the session, which works even if the transaction has ended.
     var forSession: Requester {
@@ -109,7 +115,7 @@ struct Requester: Sendable {
             }
         }
         let completion = Completion<ReceivedResponse>(mayWrite: Message.mayWrite, onLate: request.onLate)
-        self.link.submit(request, reply: .response(completion))
+        self.submit(request, reply: .response(completion))
         return Pending(
             id: request.id, link: self.link, completion: completion, responseRevision: message.responseRevision,
             turnsOfWrite: self.turnsOfWrite)
@@ -118,6 +124,17 @@ struct Requester: Sendable {
     /// Sends a request without waiting for the response.
     func post<Message: AnyRequestWithResponse>(_ message: Message) {
         _ = try? self.send(message, revision: message.lowestRevision, options: .defaults)
+    }
+
+    /// Sends a request in the protobuf encoding, and calls `completion` on any thread when it has ended.
+    func post(
+        _ message: some AnyRequestWithResponse,
+        completion: @escaping @Sendable (Result<ReceivedResponse, DqliteError>) -> Void
+    ) {
+        guard
+            let request = try? self.makeRequest(message, revision: 0, timeout: nil, .defaults, deadline: .distantFuture)
+        else { return }
+        self.submit(request, reply: .calling(completion))
     }
 
     /// Calls `body` with the newest revision of the dqlite encoding that the node may know. If the node does not know
@@ -185,7 +202,7 @@ struct Requester: Sendable {
         (rows.origin, rows.wantsDigest) = (origin, options.context.wantsDigest)
         // Nodes up to 0.5.0 undo a write of a session if it is canceled, even after its first rows (rule 70).
         if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
-        self.link.submit(request, reply: .parts(stream))
+        self.submit(request, reply: .parts(stream))
         do throws(DqliteError) {
             try await rows.begin()
         } catch {
@@ -208,7 +225,7 @@ struct Requester: Sendable {
         _ message: DumpRequest, options: DqliteCallOptions, _ body: (File) async throws(DqliteError) -> Void
     ) async throws(DqliteError) {
         let (request, stream) = try self.makeStream(message, timeout: nil, options, deadline: nil)
-        self.link.submit(request, reply: .parts(stream))
+        self.submit(request, reply: .parts(stream))
         defer { stream.cancel() }
         while case let parts = try await stream.next(), !parts.isEmpty {
             for part in parts {

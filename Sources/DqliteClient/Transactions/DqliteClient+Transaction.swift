@@ -51,6 +51,8 @@ extension DqliteClient {
             var attempts = try self.begin(options, onlyReads: kind != .write)
             let number = kind == .write ? self.readers.writes.begin() : nil
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
+            var mayTakeTurn: Bool =
+                kind == .write && mode == .immediate && options.sharesCommits && retry == .ifNotCommitted
             end = try await self.retryInSession(&attempts, for: mode == .deferred ? .deferredSession : .lockingSession)
             { (session, attempts) async throws -> Value? in
                 // On a full disk, each refused write rolls back all transactions, but it leaves a held snapshot open.
@@ -60,7 +62,12 @@ extension DqliteClient {
                     let end = try? await session.connection.readSnapshot(current, options, file, line, body)
                     return try end?.get()
                 }
-                let writesHere: Bool = kind == .write && session.connection.link.isLocal
+                // Only the first run takes a turn, because the copy may have been the reason for its failure.
+                let writesHere: Bool =
+                    session.connection.link.isLocal
+                    ? kind == .write
+                    : exchange(&mayTakeTurn, with: false)
+                        && self.lockTurns?.adopt(session.connection, until: attempts.deadline) == true
                 return try await preferring(writesHere ? self.dialer.writerExecutor : nil) {
                     try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
                 }

@@ -234,12 +234,13 @@ final class Database: AlarmTarget {
     /// Requests the write lock for the session with this number. A session that has to wait is notified by
     /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockTimedOut(_:)``.
     func requestWriteLock(
-        for session: UInt64, timeout: Duration, patience: Duration?, earlierTurns: Int
+        for session: UInt64, timeout: Duration, patience: Duration?, earlierTurns: Int, from origin: WriterQueue.Origin
     ) -> WriterQueue.LockResult {
         self.noteUse()
         let now = self.parts.clock.now
         let result = self.state.withLock {
-            $0.queue.request(session, now: now, timeout: timeout, patience: patience, earlierTurns: earlierTurns)
+            $0.queue.request(
+                session, now: now, timeout: timeout, patience: patience, earlierTurns: earlierTurns, from: origin)
         }
         if case .waits = result { self.setAlarm(at: now + timeout) }
         return result
@@ -500,6 +501,7 @@ final class Database: AlarmTarget {
     func close() -> Bool {
         self.doomOverlay(.leadershipLost)
         self.closeIdleReaders()
+        self.closeSpareWriters()
         self.state.withLock { $0.parts = nil }
         return self.pager.close()
     }

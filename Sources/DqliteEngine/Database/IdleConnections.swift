@@ -72,8 +72,9 @@ extension Database {
     }
 
     /// Removes and returns the spare write connection that was used most recently, or returns `nil` if there is none.
-    func takeWriter() -> Writer? {
+    func takeWriter(isPrivate: Bool) -> Writer? {
         let writer = self.spareWriters.withLock { $0.take() }
+        guard writer?.connection.isPrivate == isPrivate else { return nil }
         return writer?.generation == self.generation && writer?.connection.definitions?.isSpent != true ? writer : nil
     }
 

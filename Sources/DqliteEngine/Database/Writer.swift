@@ -30,7 +30,7 @@ final class Writer: @unchecked Sendable {
     var seen: (transaction: OverlayTransaction, isDiscarded: Bool) {
         var sequence: UInt64 = 0
         let result = rp_connection_gate(self.connection.handle, &sequence)
-        return (self.transaction(sequence), result != SQLITE_OK)
+        return (self.transaction(sequence), result == RP_NOT_LEADER)
     }
 
     /// Returns the transactions that the connection has added to the overlay since the last call, or `nil`.
@@ -57,6 +57,11 @@ final class Writer: @unchecked Sendable {
         if self.change == nil, statement.memory <= 64 << 10 { self.change = statement.sql }
     }
 
+    /// Sets SQLite's own result of `changes()` to 0, if that is possible.
+    func forgetChanges() {
+        if self.connection.hasChanges, let change = self.change { self.connection.resetChanges(explaining: change) }
+    }
+
     /// Removes what the session has left on the connection, except for the values that the next one sets.
     ///
     /// - Returns: `false` if that is impossible, so that the connection must be closed.
@@ -68,7 +73,7 @@ final class Writer: @unchecked Sendable {
         if exchange(&connection.authorizer.hasAllowedQueryOnly, with: false) {
             guard (try? connection.execute("PRAGMA query_only = OFF")) != nil else { return false }
         }
-        if connection.hasChanges, let change = self.change { connection.resetChanges(explaining: change) }
+        self.forgetChanges()
         _ = (connection.takeLimitHit(), connection.takeWait(), connection.takeMemoryLimitHit())
         self.hasOwnState = false
         return !connection.hasChanges

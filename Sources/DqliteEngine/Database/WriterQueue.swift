@@ -16,6 +16,9 @@ struct WriterQueue {
         var deadline: Instant
         /// The place of a new request, or `nil` if the request has begun, so that no overload refuses it.
         var place: Backlog.Place?
+        var origin: Origin = Origin()
+        /// Whether its client knows it as a part of another transaction's turn.
+        var isInTurn: Bool = false
     }
 
     /// A wait that timed out.
@@ -37,9 +40,11 @@ struct WriterQueue {
 
     /// The session that holds the lock, and the time at which it acquired the lock.
     private(set) var holder: (owner: Owner, since: Instant)?
-    private(set) var waiters = Queue<Waiter>()
+    /// See ``Waiter/isInTurn``.
+    private(set) var isHolderInTurn: Bool = false
+    var waiters = Queue<Waiter>()
     private var lastTicket: Ticket = 0
-    private var backlog = Backlog()
+    private(set) var backlog = Backlog()
     /// The waiters that an overload has removed. Tell their sessions, and empty this list.
     var refused: [Waiter] = []
 
@@ -49,7 +54,8 @@ struct WriterQueue {
     ///   - patience: The timeout of the whole request, within which its client would try again.
     ///   - earlierTurns: How often the same request has had the lock, for earlier statements.
     mutating func request(
-        _ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil, earlierTurns: Int = 0
+        _ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil, earlierTurns: Int = 0,
+        from origin: Origin = Origin()
     ) -> LockResult {
         guard let holder else {
             self.holder = (owner, now)
@@ -60,7 +66,7 @@ struct WriterQueue {
         let place = self.backlog.place(at: Self.seconds(now), timeout: (patience ?? timeout) / .seconds(1))
         let waiter: Waiter = Waiter(
             owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout,
-            place: earlierTurns == 0 ? place : nil)
+            place: earlierTurns == 0 ? place : nil, origin: origin)
         if earlierTurns.isMultiple(of: Self.turnsInARow) {
             self.waiters.append(waiter)
         } else {
@@ -91,6 +97,7 @@ struct WriterQueue {
         }
         let next = self.waiters.popFirst()
         self.holder = next.map { ($0.owner, now) }
+        self.isHolderInTurn = next?.isInTurn ?? false
         if let place = next?.place, self.backlog.served(place, before: self.waiters.count, at: Self.seconds(now)) {
             self.refuseExcess(at: Self.seconds(now))
         }
@@ -100,12 +107,13 @@ struct WriterQueue {
     private mutating func refuseExcess(at now: Double) {
         for rest in (0..<self.waiters.count).reversed() {
             guard let waiter = self.waiters.popFirst() else { return }
-            let isRefused = rest > 0 && waiter.place.map { self.backlog.refuses($0, at: now) } == true
+            let isRefused =
+                rest > 0 && !waiter.isInTurn && waiter.place.map { self.backlog.refuses($0, at: now) } == true
             if isRefused { self.refused.append(waiter) } else { self.waiters.append(waiter) }
         }
     }
 
-    private static func seconds(_ instant: Instant) -> Double { instant.sinceStart / .seconds(1) }
+    static func seconds(_ instant: Instant) -> Double { instant.sinceStart / .seconds(1) }
 
     /// Removes and returns the waits that have timed out.
     mutating func expire(now: Instant) -> [Expiry] {

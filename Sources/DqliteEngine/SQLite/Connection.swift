@@ -18,6 +18,8 @@ final class Connection {
 
     let handle: OpaquePointer
     let view: View
+    /// Whether a private copy takes the place of the overlay (rule 86).
+    let isPrivate: Bool
     let authorizer: Authorizer
     let progress: Progress
     /// The definitions of the application, or `nil` for the engine's own connections.
@@ -32,11 +34,12 @@ final class Connection {
     /// - Parameter limits: The limits for statements, or `nil` for the engine's own connections.
     init(
         _ view: View, of pager: Pager, authorizer: Authorizer, stopFlag: StopFlag, limits: EngineConfiguration?,
-        definitions: ConnectionDefinitions? = nil
+        definitions: ConnectionDefinitions? = nil, isPrivate: Bool = false
     ) throws(EngineError) {
         var handle: OpaquePointer?
         let result = self.memory.charged {
-            rp_connection_open(pager.handle, view == .overlay ? RP_OVERLAY : RP_COMMITTED, &handle)
+            rp_connection_open(
+                pager.handle, isPrivate ? RP_PRIVATE : view == .overlay ? RP_OVERLAY : RP_COMMITTED, &handle)
         }
         guard let handle, result == SQLITE_OK else {
             if result == RP_NOT_LEADER { throw OverlayLoss.leadershipLost.error(outcome: .notCommitted) }
@@ -46,6 +49,7 @@ final class Connection {
         }
         self.handle = handle
         self.view = view
+        self.isPrivate = isPrivate
         self.authorizer = authorizer
         self.definitions = definitions
         self.progress = Progress(stopFlag: stopFlag, connection: handle, time: limits?.time)

@@ -30,6 +30,8 @@ final class Progress {
     var stopFlag: StopFlag
     /// The message of the last ``Definition/Mistake`` in a call of a function.
     var mistake: String?
+    /// The size of the page cache at which statements are interrupted, in bytes, or `nil` if it has no such limit.
+    var maximumCacheSize: Int?
     private let connection: OpaquePointer
     /// Returns the simulated time, or is `nil` outside of simulations.
     private let time: (@Sendable () -> Instant)?
@@ -96,9 +98,16 @@ final class Progress {
         return 2 * self.work >= Self.briefWork
     }
 
+    var exceedsCacheSize: Bool {
+        guard let limit = self.maximumCacheSize else { return false }
+        var (size, highest): (Int32, Int32) = (0, 0)
+        sqlite3_db_status(self.connection, SQLITE_DBSTATUS_CACHE_USED, &size, &highest, 0)
+        return size > limit
+    }
+
     func mayContinue() -> Bool {
         if self.stopFlag.stopsOnlyBetweenRows { return true }
-        if self.stopFlag.isSet { return false }
+        if self.stopFlag.isSet || self.exceedsCacheSize { return false }
         self.checks += 1
         guard self.isBrief else {
             guard self.checks % Self.checksPerTurn == 0 else { return true }

@@ -68,7 +68,7 @@ package final class EngineSession: Sendable {
             State(machine: Machine(limits: limits), slowness: SlowStatement(limit: configuration.slowStatement)))
         self.runner = StatementRunner(
             number: number, database: database, mode: mode, encoding: encoding, isStateless: isStateless,
-            stopFlag: stopFlag, resumes: resumes)
+            client: connection, stopFlag: stopFlag, resumes: resumes)
         self.closed = closed
     }
 
@@ -106,6 +106,9 @@ package final class EngineSession: Sendable {
             guard let check = ResultCheck(of: self, request, context, sink) else { return self.awaitChange(sink) }
             self.state.withLock { $0.resultCheck = check }
             return check.wait()
+        }
+        if context.turn == .replays {
+            return Replay(session: self, request: request, context: context, sink: sink).run()
         }
         self.run(timeout: context.timeout, sink) { () throws(EngineError) in
             try Execution(

@@ -36,8 +36,15 @@ package struct RequestContext: Hashable, Sendable {
     package var resolvesAfter: LogIndex?
     /// The message with which statements that write must fail, or `nil` if the client may write.
     package var writeDenial: String?
+    /// The part of the request in a turn, or `nil` if it has none.
+    package var turn: TurnRole?
 
     package init() {}
+
+    /// Lets any node run the request that has applied this entry, however old its data is.
+    package mutating func require(index: UInt64) {
+        (self.staleness, self.minimumIndex, self.isCurrent) = (.seconds(86_400), LogIndex(index), true)
+    }
 
     /// Reads the envelope of a request in the protobuf encoding.
     package init(_ header: RequestHeader, timeout: Duration?) {

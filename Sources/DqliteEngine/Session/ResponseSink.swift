@@ -21,10 +21,17 @@ package protocol ResponseSink: RowSink {
     func result(_ response: ResultResponse)
     /// Ends Prepare.
     func statement(_ response: StatementResponse)
+    /// Ends BeginTurn.
+    func turn(_ response: TurnResponse)
     /// Ends Finalize.
     func empty()
     /// Ends a request that failed. If a part has begun, the sink must discard it.
     func failure(_ error: EngineError)
+}
+
+extension ResponseSink {
+    /// Only a client on a socket asks for a turn.
+    package func turn(_: TurnResponse) { self.empty() }
 }
 
 /// Receives the rows of a result in parts.

@@ -16,6 +16,11 @@ extension StatementRunner {
                 message: "a snapshot can only read the database; this statement writes, or needs a session")
         case .overlay:
             if let writer = self.findWriter() { return writer.connection }
+            if self.isOnCopy {
+                let writer: Writer = try self.connectCopy()
+                self.own(writer)
+                return writer.connection
+            }
             let generation = try self.database.beginOverlay()
             let connection = try self.connectOverlay()
             // A statement that only read when it was compiled may write when it runs.
@@ -32,7 +37,9 @@ extension StatementRunner {
 
     /// Returns the session's connection on the overlay, or takes a spare one. Returns `nil` if there is none.
     func findWriter() -> Writer? {
-        if self.overlay == nil, self.sharesWriters, !self.holdsSnapshot, let spare = self.database.takeWriter() {
+        if self.overlay == nil, self.sharesWriters, !self.holdsSnapshot,
+            let spare = self.database.takeWriter(isPrivate: self.isOnCopy)
+        {
             self.own(spare)
         }
         return self.overlay

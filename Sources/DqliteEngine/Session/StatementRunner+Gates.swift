@@ -31,7 +31,7 @@ extension StatementRunner {
         // Even a response that shows nothing has an outcome.
         (execution.gate.transaction, execution.gate.needsProof) = (execution.effects.commits?.last, false)
         if self.respondsEarly() { return response }
-        if self.showsState(response) { self.requireSeenState() }
+        if self.showsState(response) || self.startsTurn { self.requireSeenState() }
         #if PlantedDefects
             if self.has(.provesOnlySomeErrors), case .failure(let error) = response,
                 ![1, 19].contains(error.code & 0xff)
@@ -77,10 +77,12 @@ extension StatementRunner {
     /// Returns `true` if the response need not wait, because the end of its transaction will.
     private func respondsEarly() -> Bool {
         let execution = self.running
+        // The leader confirms the responses of a private copy.
+        if self.isOnCopy { return true }
         let accepts =
             execution.context.acceptsEarlyResponse || (self.encoding == .dqlite && self.configuration.respondsEarly)
         guard accepts, self.holdsWriteLock, self.isInTransaction, execution.effects.commits == nil,
-            !self.overlayIsVoid
+            !self.overlayIsVoid, !self.startsTurn
         else { return false }
         self.shownEarly = self.overlay?.seen.transaction
         #if PlantedDefects

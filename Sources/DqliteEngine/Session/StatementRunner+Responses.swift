@@ -136,13 +136,15 @@ extension StatementRunner {
     /// Sends the response and ends the operation.
     func send(_ response: Execution.Response) {
         let (sink, end) = (self.running.sink, self.end)
+        let role: TurnRole? = self.running.context.turn
         self.execution = nil
         switch response {
         case .failure(var error):
             error.end = end
             sink.failure(error)
         case .rows: _ = sink.endPart(more: false)
-        case .result(let response): sink.result(response)
+        case .result(let response):
+            if case .begins = role { sink.turn(self.beginTurn()) } else { sink.result(response) }
         case .statement(let response): sink.statement(response)
         case .empty: sink.empty()
         case .heldRows, .rejection, .stopped, .lost: preconditionFailure("`finish` replaces this response")

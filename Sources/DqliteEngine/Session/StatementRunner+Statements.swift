@@ -14,6 +14,10 @@ extension StatementRunner {
             case .begin:
                 if execution.kind == .finalize { return .finished(self.finalize(execution.script.statementID)) }
                 do { try self.checkSession() } catch { return .finished(.rejection(error)) }
+                if self.lacksConfirmation {
+                    if case .caller = thread { return .moves(.pool(.preparation)) }
+                    return .finished(self.refuseUnconfirmed())
+                }
                 if self.lacksDatabase, !self.isInTransaction { throw Engine.notFound(self.database.name) }
                 if execution.kind == .prepare { return .finished(.statement(try self.prepare())) }
                 // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
@@ -54,6 +58,7 @@ extension StatementRunner {
                 let isInBatch = execution.context.isBatch
                 try self.prepareDefinitions(for: statement, on: connection)
                 try self.checkExistence(on: connection)
+                try self.prepareCopy(for: statement, on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
                     (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
@@ -147,14 +152,18 @@ extension StatementRunner {
                 message: "attempt to write a readonly database: it was opened with mode=ro")
         }
         if statement.traits.contains(.isTemporary), !isForBatch { return nil }
+        // A private copy has no other writer.
+        if self.isOnCopy { self.holdsWriteLock = true }
         if !self.holdsWriteLock {
             // An import may restore a backup of a database that already had such a name.
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
             defer { execution.turns += 1 }
+            var origin: WriterQueue.Origin = WriterQueue.Origin(connection: self.client)
+            if case .begins(let ticket) = execution.context.turn { origin.ticket = ticket }
             switch self.database.requestWriteLock(
                 for: self.number, timeout: self.writeTimeout, patience: execution.context.timeout,
-                earlierTurns: execution.turns)
+                earlierTurns: execution.turns, from: origin)
             {
             case .granted: self.holdsWriteLock = true
             case .waits(let ticket): return ticket

@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import CReplicaPager
 internal import DqliteProtocol
 
 /// Runs a session's operations on its connections. For reads, the session borrows a connection on the committed view
@@ -25,6 +26,8 @@ final class StatementRunner: @unchecked Sendable {
     let mode: DatabaseName.Mode
     let encoding: WireEncoding
     let isStateless: Bool
+    /// The socket of the session, or `nil` if it shares none with other sessions.
+    let client: ObjectIdentifier?
     let configuration: EngineConfiguration
     let stopFlag: StopFlag
     let resumes: ResumeCount
@@ -53,11 +56,13 @@ final class StatementRunner: @unchecked Sendable {
     var stateLoss: OverlayLoss?
     /// The newest transaction that an early response may have shown, until another response has waited for it.
     var shownEarly: OverlayTransaction?
+    /// Whether the client has results from its own replica that no replay has confirmed yet (rule 86).
+    var awaitsReplay: Bool = false
     var execution: Execution?
 
     init(
         number: UInt64, database: Database, mode: DatabaseName.Mode, encoding: WireEncoding, isStateless: Bool,
-        stopFlag: StopFlag, resumes: ResumeCount
+        client: ObjectIdentifier?, stopFlag: StopFlag, resumes: ResumeCount
     ) {
         let configuration = database.parts.configuration
         self.number = number
@@ -65,6 +70,7 @@ final class StatementRunner: @unchecked Sendable {
         self.mode = mode
         self.encoding = encoding
         self.isStateless = isStateless
+        self.client = client
         self.configuration = configuration
         self.writeTimeout = configuration.writeTimeout
         self.stopFlag = stopFlag
@@ -74,6 +80,9 @@ final class StatementRunner: @unchecked Sendable {
 
     /// Whether the current operation reads ``snapshot``.
     var holdsSnapshot: Bool { self.execution?.context.holdsSnapshot ?? false }
+
+    /// Whether the current operation runs on a private copy.
+    var isOnCopy: Bool { self.execution?.context.turn?.isOnCopy ?? false }
 
     /// Whether BEGIN or SAVEPOINT has opened a transaction.
     var isInTransaction: Bool { self.overlay?.connection.isInAutocommit == false }
@@ -104,6 +113,7 @@ final class StatementRunner: @unchecked Sendable {
     func begin(_ execution: Execution) {
         self.execution = execution
         if execution.kind != .finalize { self.noteStatement(of: execution) }
+        self.noteTurn(of: execution)
         execution.effects.expectsTransaction = self.isInTransaction
         (execution.gate.term, execution.gate.isProven) = (self.database.newestTerm, execution.context.isCurrent)
     }
@@ -139,6 +149,9 @@ final class StatementRunner: @unchecked Sendable {
         // A session that holds the write lock must not wait for others.
         if case .pool(let query) = thread, !self.holdsWriteLock { self.stopFlag.query = query }
         defer { self.stopFlag.query = nil }
+        let time: Int64? = execution.context.turn?.time
+        if let time { rp_fix_time(time) }
+        defer { if time != nil { rp_fix_time(0) } }
         let loss = outcome.flatMap(self.endWait)
         switch execution.stage {
         case .committing(let response):

@@ -136,7 +136,7 @@ final class Member: Sendable {
         configuration.definitions = try self.surroundings.definitions.get()
         configuration.nodeName = "node \(self.driver.id) at \(self.membership.address)"
         #if PlantedDefects
-            configuration.defects = PlantedDefect.current?.ofEngine ?? []
+            configuration.defects = self.configuration.engineDefects
         #endif
         let engineLog = EngineLog(logger: self.surroundings.logger, refusals: self.metrics.refusedWrites)
         let engine = try Engine(

@@ -84,6 +84,8 @@
                     (OptimisticBatchRequest(statements: [.init(sql: select)]), .reader),
                     (OptimisticBatchRequest(statements: [.init(sql: insert)]), .writer),
                 ]
+            case .beginTurn: [(BeginTurnRequest(ticket: 1), .writer)]
+            case .replay: [(ReplayRequest(sql: select), .reader), (ReplayRequest(sql: insert), .writer)]
             case .add: [(AddRequest(serverID: 1, address: "127.0.0.1:1"), .administrator)]
             case .assign: [(AssignRequest(serverID: 9, role: .standby), .administrator)]
             case .remove: [(RemoveRequest(serverID: 9), .administrator)]

@@ -29,6 +29,10 @@ typedef struct Dqlite__AtomicBatchRequest Dqlite__AtomicBatchRequest;
 typedef struct Dqlite__BatchStatement Dqlite__BatchStatement;
 typedef struct Dqlite__OptimisticBatchRequest Dqlite__OptimisticBatchRequest;
 typedef struct Dqlite__CheckedRead Dqlite__CheckedRead;
+typedef struct Dqlite__BeginTurnRequest Dqlite__BeginTurnRequest;
+typedef struct Dqlite__TurnResponse Dqlite__TurnResponse;
+typedef struct Dqlite__ReplayRequest Dqlite__ReplayRequest;
+typedef struct Dqlite__ReplayedStatement Dqlite__ReplayedStatement;
 typedef struct Dqlite__QuerySQLRequest Dqlite__QuerySQLRequest;
 typedef struct Dqlite__InterruptRequest Dqlite__InterruptRequest;
 typedef struct Dqlite__ConnectRequest Dqlite__ConnectRequest;
@@ -161,7 +165,11 @@ typedef enum _Dqlite__Feature {
   /*
    * The node knows OptimisticBatchRequest, `wants_digest` of Request, and `reads` of AwaitChangeRequest.
    */
-  DQLITE__FEATURE__FEATURE_CHECKED_READS = 7
+  DQLITE__FEATURE__FEATURE_CHECKED_READS = 7,
+  /*
+   * The node knows BeginTurnRequest and ReplayRequest.
+   */
+  DQLITE__FEATURE__FEATURE_TURNS = 8
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 
@@ -458,6 +466,118 @@ struct  Dqlite__CheckedRead
 #define DQLITE__CHECKED_READ__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__checked_read__descriptor) \
     , (char *)protobuf_c_empty_string, 0,NULL, {0,NULL} }
+
+
+/*
+ * Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next request of
+ * the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with Failure 516.
+ * When such a transaction gets the write lock, it begins a *turn*: the others of its connection that are waiting get
+ * the lock directly after it, so the client can run them all without a round trip.
+ */
+struct  Dqlite__BeginTurnRequest
+{
+  ProtobufCMessage base;
+  /*
+   * A number other than zero by which a TurnResponse names this transaction.
+   */
+  uint64_t ticket;
+};
+#define DQLITE__BEGIN_TURN_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__begin_turn_request__descriptor) \
+    , 0 }
+
+
+/*
+ * The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
+ */
+struct  Dqlite__TurnResponse
+{
+  ProtobufCMessage base;
+  /*
+   * A replica that has applied this entry has the data on which the turn begins.
+   */
+  uint64_t index;
+  /*
+   * The tickets of the transactions that follow this one, in order.
+   */
+  size_t n_tickets;
+  uint64_t *tickets;
+  /*
+   * The time on the leader's clock, in milliseconds since 1970.
+   */
+  uint64_t time_ms;
+  /*
+   * How long the turn has held the write lock until earlier writes were committed, in microseconds.
+   */
+  uint64_t wait_microseconds;
+  /*
+   * The leader's `sqlite3_libversion_number`. Another version can compute other results.
+   */
+  uint64_t sqlite_version;
+};
+#define DQLITE__TURN_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__turn_response__descriptor) \
+    , 0, 0,NULL, 0, 0, 0 }
+
+
+/*
+ * Runs the statements that a transaction has run on its client's replica, and then `sql`, like an ExecSQLRequest. If a
+ * statement has another response than on the replica, the node rolls back instead, and responds with Failure 516.
+ */
+struct  Dqlite__ReplayRequest
+{
+  ProtobufCMessage base;
+  /*
+   * COMMIT, ROLLBACK, or nothing. Without SQL, the transaction continues with other requests, and the rest of its turn
+   * return to their places in the queue.
+   */
+  char *sql;
+  /*
+   * The statements, which run in order.
+   */
+  size_t n_statements;
+  Dqlite__ReplayedStatement **statements;
+};
+#define DQLITE__REPLAY_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__replay_request__descriptor) \
+    , (char *)protobuf_c_empty_string, 0,NULL }
+
+
+/*
+ * A statement of a ReplayRequest. `sql` and `parameters` have the same numbers as in ExecSQLRequest.
+ */
+struct  Dqlite__ReplayedStatement
+{
+  ProtobufCMessage base;
+  /*
+   * The SQL of an ExecSQLRequest or a QuerySQLRequest.
+   */
+  char *sql;
+  /*
+   * Parameter values, in order.
+   */
+  size_t n_parameters;
+  Dqlite__Value **parameters;
+  /*
+   * Whether it was a QuerySQLRequest.
+   */
+  protobuf_c_boolean is_query;
+  /*
+   * Whether its envelope had `wants_declared_types`.
+   */
+  protobuf_c_boolean wants_declared_types;
+  /*
+   * The current time for its SQL, in milliseconds since 1970.
+   */
+  uint64_t time_ms;
+  /*
+   * The digest of its response, as the engine of the replica has computed it.
+   */
+  ProtobufCBinaryData digest;
+};
+#define DQLITE__REPLAYED_STATEMENT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__replayed_statement__descriptor) \
+    , (char *)protobuf_c_empty_string, 0,NULL, 0, 0, 0, {0,NULL} }
 
 
 /*
@@ -2147,6 +2267,82 @@ Dqlite__CheckedRead *
 void   dqlite__checked_read__free_unpacked
                      (Dqlite__CheckedRead *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__BeginTurnRequest methods */
+void   dqlite__begin_turn_request__init
+                     (Dqlite__BeginTurnRequest         *message);
+size_t dqlite__begin_turn_request__get_packed_size
+                     (const Dqlite__BeginTurnRequest   *message);
+size_t dqlite__begin_turn_request__pack
+                     (const Dqlite__BeginTurnRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__begin_turn_request__pack_to_buffer
+                     (const Dqlite__BeginTurnRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__BeginTurnRequest *
+       dqlite__begin_turn_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__begin_turn_request__free_unpacked
+                     (Dqlite__BeginTurnRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__TurnResponse methods */
+void   dqlite__turn_response__init
+                     (Dqlite__TurnResponse         *message);
+size_t dqlite__turn_response__get_packed_size
+                     (const Dqlite__TurnResponse   *message);
+size_t dqlite__turn_response__pack
+                     (const Dqlite__TurnResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__turn_response__pack_to_buffer
+                     (const Dqlite__TurnResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__TurnResponse *
+       dqlite__turn_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__turn_response__free_unpacked
+                     (Dqlite__TurnResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ReplayRequest methods */
+void   dqlite__replay_request__init
+                     (Dqlite__ReplayRequest         *message);
+size_t dqlite__replay_request__get_packed_size
+                     (const Dqlite__ReplayRequest   *message);
+size_t dqlite__replay_request__pack
+                     (const Dqlite__ReplayRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__replay_request__pack_to_buffer
+                     (const Dqlite__ReplayRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ReplayRequest *
+       dqlite__replay_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__replay_request__free_unpacked
+                     (Dqlite__ReplayRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ReplayedStatement methods */
+void   dqlite__replayed_statement__init
+                     (Dqlite__ReplayedStatement         *message);
+size_t dqlite__replayed_statement__get_packed_size
+                     (const Dqlite__ReplayedStatement   *message);
+size_t dqlite__replayed_statement__pack
+                     (const Dqlite__ReplayedStatement   *message,
+                      uint8_t             *out);
+size_t dqlite__replayed_statement__pack_to_buffer
+                     (const Dqlite__ReplayedStatement   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ReplayedStatement *
+       dqlite__replayed_statement__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__replayed_statement__free_unpacked
+                     (Dqlite__ReplayedStatement *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__QuerySQLRequest methods */
 void   dqlite__query_sqlrequest__init
                      (Dqlite__QuerySQLRequest         *message);
@@ -3176,6 +3372,18 @@ typedef void (*Dqlite__OptimisticBatchRequest_Closure)
 typedef void (*Dqlite__CheckedRead_Closure)
                  (const Dqlite__CheckedRead *message,
                   void *closure_data);
+typedef void (*Dqlite__BeginTurnRequest_Closure)
+                 (const Dqlite__BeginTurnRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__TurnResponse_Closure)
+                 (const Dqlite__TurnResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__ReplayRequest_Closure)
+                 (const Dqlite__ReplayRequest *message,
+                  void *closure_data);
+typedef void (*Dqlite__ReplayedStatement_Closure)
+                 (const Dqlite__ReplayedStatement *message,
+                  void *closure_data);
 typedef void (*Dqlite__QuerySQLRequest_Closure)
                  (const Dqlite__QuerySQLRequest *message,
                   void *closure_data);
@@ -3354,6 +3562,10 @@ extern const ProtobufCMessageDescriptor dqlite__atomic_batch_request__descriptor
 extern const ProtobufCMessageDescriptor dqlite__batch_statement__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__optimistic_batch_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__checked_read__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__begin_turn_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__turn_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__replay_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__replayed_statement__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__query_sqlrequest__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__interrupt_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__connect_request__descriptor;

@@ -1,4 +1,4 @@
-import DqliteEngine
+package import DqliteEngine
 @_exported public import DqliteMembership
 package import DqliteRaft
 public import NIOCore
@@ -122,6 +122,9 @@ public struct DqliteNodeConfiguration: Sendable {
     package var smallLogSize: Int?
     /// A low limit for the idle databases that stay open, which simulated nodes reach.
     package var fewOpenDatabases: Int?
+    #if PlantedDefects
+        package var engineDefects: EngineDefects = PlantedDefect.current?.ofEngine ?? []
+    #endif
     var clusterSecret: ClusterSecret?
     var previousClusterSecret: ClusterSecret?
     /// The flags and variables from which this configuration was read, by the name of their setting.

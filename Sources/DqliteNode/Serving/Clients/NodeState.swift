@@ -93,6 +93,9 @@ final class NodeState: Sendable {
         }
     }
 
+    /// See ``Caller/followCommits()``. The request for a read index has that effect for two seconds.
+    func followCommits() { self.cluster.confirmFreshness(within: .seconds(1)) { _ in } }
+
     /// Copies a database for a dump. `completion` is called on any thread. It must keep the permit until the client has
     /// received the copy.
     ///

@@ -122,6 +122,7 @@ final class ResultSink: SessionSink, PausedResult {
     }
 
     func statement(_ response: StatementResponse) { self.end(with: .statement(response)) }
+    func turn(_ response: TurnResponse) { self.end(with: .turn(response)) }
     func empty() { self.end(with: .empty(EmptyResponse())) }
 
     func failure(_ error: EngineError) {

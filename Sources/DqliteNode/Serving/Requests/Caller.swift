@@ -23,6 +23,9 @@ package struct Caller: Sendable {
     package var appliedIndex: UInt64 { self.node.cluster.appliedIndex.rawValue }
     package var localLinks: LocalLinks { self.node.localLinks }
 
+    /// Makes the leader tell this node of each commit at once, as it does for a node with local reads.
+    package func followCommits() { self.node.followCommits() }
+
     /// Throws an error if the caller has to send a request to the leader instead.
     func admit(_ context: RequestContext) throws(EngineError) {
         guard context.staleness != nil || self.node.isLeader else { throw .notLeader }
@@ -60,6 +63,7 @@ package struct Caller: Sendable {
         var response = DatabaseResponse(
             features: [
                 .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+                .turns,
             ])
         let configuration = self.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {

@@ -15,11 +15,19 @@ package struct RequestEnvelope: Sendable {
     private(set) var isBatch = false
     /// Whether the body can have checked reads.
     private(set) var checksReads = false
+    /// The role of a BeginTurnRequest or a ReplayRequest, which the engine runs like an ExecSQLRequest.
+    private(set) var turn: TurnRole?
+
+    private static let begin: ByteBuffer = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
 
     package init(header: RequestHeader, body: ByteBuffer) {
         (self.header, self.body) = (header, body)
         if header.anyKind == .atomicBatch || header.anyKind == .optimisticBatch {
             (self.header.anyKind, self.isBatch, self.checksReads) = (.querySQL, true, header.anyKind != .atomicBatch)
+        }
+        if header.anyKind == .replay { (self.header.anyKind, self.turn) = (.execSQL, .replays) }
+        if header.anyKind == .beginTurn, case .beginTurn(let begin)? = try? self.decodedBody() {
+            (self.header.anyKind, self.turn, self.body) = (.execSQL, .begins(ticket: begin.ticket), Self.begin)
         }
         // A request that cannot be decoded stays as it is, and fails when it runs.
         guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,

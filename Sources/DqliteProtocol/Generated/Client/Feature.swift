@@ -32,6 +32,9 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node knows OptimisticBatchRequest, `wants_digest` of Request, and `reads` of AwaitChangeRequest.
     @inlinable public static var checkedReads: Self { Self(rawValue: 7) }
+
+    /// The node knows BeginTurnRequest and ReplayRequest.
+    @inlinable public static var turns: Self { Self(rawValue: 8) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -45,6 +48,7 @@ extension Feature: CustomStringConvertible {
         case 5: "atomicBatch"
         case 6: "namedSessions"
         case 7: "checkedReads"
+        case 8: "turns"
         default: "Feature(\(self.rawValue))"
         }
     }

@@ -172,6 +172,17 @@ public struct Request: Hashable, Sendable {
         /// limit of statements, but not in the result or in `failed_statement`. Without statements, the request takes
         /// no write lock.
         indirect case optimisticBatch(OptimisticBatchRequest)
+        /// Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next
+        /// request of the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with
+        /// Failure 516.
+        ///
+        /// When such a transaction gets the write lock, it begins a *turn*: the others of its connection that are
+        /// waiting get the lock directly after it, so the client can run them all without a round trip.
+        indirect case beginTurn(BeginTurnRequest)
+        /// Runs the statements that a transaction has run on its client's replica, and then `sql`, like an
+        /// ExecSQLRequest. If a statement has another response than on the replica, the node rolls back instead, and
+        /// responds with Failure 516.
+        indirect case replay(ReplayRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -433,6 +444,8 @@ extension Request {
         @inlinable public static var listSessions: UInt32 { 2482 }
         @inlinable public static var endSession: UInt32 { 2490 }
         @inlinable public static var optimisticBatch: UInt32 { 2498 }
+        @inlinable public static var beginTurn: UInt32 { 2514 }
+        @inlinable public static var replay: UInt32 { 2522 }
     }
 }
 
@@ -696,6 +709,42 @@ extension Request {
             }
         }
     }
+
+    /// Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next request
+    /// of the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with Failure 516.
+    ///
+    /// When such a transaction gets the write lock, it begins a *turn*: the others of its connection that are waiting
+    /// get the lock directly after it, so the client can run them all without a round trip.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var beginTurn: BeginTurnRequest? {
+        get { if case .beginTurn(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.beginTurn(newValue)
+            } else if case .beginTurn? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
+    /// Runs the statements that a transaction has run on its client's replica, and then `sql`, like an ExecSQLRequest.
+    /// If a statement has another response than on the replica, the node rolls back instead, and responds with Failure
+    /// 516.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var replay: ReplayRequest? {
+        get { if case .replay(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.replay(newValue)
+            } else if case .replay? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Request.Body {
@@ -772,6 +821,8 @@ extension Request.AnyBody {
         case .listSessions(let value): value
         case .endSession(let value): value
         case .optimisticBatch(let value): value
+        case .beginTurn(let value): value
+        case .replay(let value): value
         }
     }
 
@@ -815,6 +866,8 @@ extension Request.AnyBody {
         case .listSessions: (.administer, nil)
         case .endSession: (.administer, nil)
         case .optimisticBatch: (.read, nil)
+        case .beginTurn: (.read, nil)
+        case .replay: (.read, nil)
         }
     }
 
@@ -859,6 +912,8 @@ extension Request.AnyBody {
         case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .endSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .optimisticBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .beginTurn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .replay(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -903,6 +958,8 @@ extension Request.AnyBody {
         case .listSessions(let value): writer.message(value, key: Request.ProtobufKey.listSessions)
         case .endSession(let value): writer.message(value, key: Request.ProtobufKey.endSession)
         case .optimisticBatch(let value): writer.message(value, key: Request.ProtobufKey.optimisticBatch)
+        case .beginTurn(let value): writer.message(value, key: Request.ProtobufKey.beginTurn)
+        case .replay(let value): writer.message(value, key: Request.ProtobufKey.replay)
         }
     }
 
@@ -1022,6 +1079,12 @@ extension Request.AnyBody {
         case Request.ProtobufKey.optimisticBatch:
             let part: OptimisticBatchRequest? = if case .optimisticBatch(let value)? = earlier { value } else { nil }
             self = .optimisticBatch(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.beginTurn:
+            let part: BeginTurnRequest? = if case .beginTurn(let value)? = earlier { value } else { nil }
+            self = .beginTurn(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.replay:
+            let part: ReplayRequest? = if case .replay(let value)? = earlier { value } else { nil }
+            self = .replay(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

@@ -163,6 +163,10 @@ extension RequestKind {
     case endSession = 311
     /// ``OptimisticBatchRequest``.
     case optimisticBatch = 312
+    /// ``BeginTurnRequest``.
+    case beginTurn = 314
+    /// ``ReplayRequest``.
+    case replay = 315
 }
 
 extension AnyRequestKind {
@@ -206,6 +210,8 @@ extension AnyRequestKind {
         case .listSessions: ListSessionsRequest.self
         case .endSession: EndSessionRequest.self
         case .optimisticBatch: OptimisticBatchRequest.self
+        case .beginTurn: BeginTurnRequest.self
+        case .replay: ReplayRequest.self
         }
     }
 }

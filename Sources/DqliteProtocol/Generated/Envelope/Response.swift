@@ -95,6 +95,8 @@ public struct Response: Hashable, Sendable {
         indirect case raiseVersion(RaiseVersionResponse)
         /// The response to ListSessionsRequest.
         indirect case listSessions(ListSessionsResponse)
+        /// The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
+        indirect case turn(TurnResponse)
     }
 
     /// ID of the request. Zero in the FailureResponse that the node sends before it closes the connection because of a
@@ -195,6 +197,7 @@ extension Response {
         @inlinable public static var listDatabases: UInt32 { 2418 }
         @inlinable public static var raiseVersion: UInt32 { 2426 }
         @inlinable public static var listSessions: UInt32 { 2434 }
+        @inlinable public static var turn: UInt32 { 2450 }
     }
 }
 
@@ -317,6 +320,21 @@ extension Response {
             }
         }
     }
+
+    /// The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var turn: TurnResponse? {
+        get { if case .turn(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.turn(newValue)
+            } else if case .turn? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Response.Body {
@@ -362,6 +380,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): value
         case .raiseVersion(let value): value
         case .listSessions(let value): value
+        case .turn(let value): value
         }
     }
 
@@ -387,6 +406,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .raiseVersion(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .turn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -412,6 +432,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): writer.message(value, key: Response.ProtobufKey.listDatabases)
         case .raiseVersion(let value): writer.message(value, key: Response.ProtobufKey.raiseVersion)
         case .listSessions(let value): writer.message(value, key: Response.ProtobufKey.listSessions)
+        case .turn(let value): writer.message(value, key: Response.ProtobufKey.turn)
         }
     }
 
@@ -474,6 +495,9 @@ extension Response.AnyBody {
         case Response.ProtobufKey.listSessions:
             let part: ListSessionsResponse? = if case .listSessions(let value)? = earlier { value } else { nil }
             self = .listSessions(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.turn:
+            let part: TurnResponse? = if case .turn(let value)? = earlier { value } else { nil }
+            self = .turn(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

@@ -89,6 +89,8 @@ extension ResponseKind {
     case raiseVersion = 303
     /// ``ListSessionsResponse``.
     case listSessions = 304
+    /// ``TurnResponse``.
+    case turn = 306
 }
 
 extension AnyResponseKind {
@@ -113,6 +115,7 @@ extension AnyResponseKind {
         case .listDatabases: ListDatabasesResponse.self
         case .raiseVersion: RaiseVersionResponse.self
         case .listSessions: ListSessionsResponse.self
+        case .turn: TurnResponse.self
         }
     }
 }

@@ -107,6 +107,8 @@ struct NodeWithClients: AsyncParsableCommand {
             clients.append {
                 await cancelWhenGracefulShutdown { await programs.run(seed: seed, isWorkload: isWorkload) }
             }
+            if settings.seed % 4 != 0 { first.client.lockTurns?.ignoreBalance() }
+            clients.append { await cancelWhenGracefulShutdown { await Self.logTurns(of: first, to: logger) } }
         }
         if settings.checksReads == true {
             let database = DqliteDatabase(ReadClient.database, on: first)
@@ -119,6 +121,17 @@ struct NodeWithClients: AsyncParsableCommand {
             }
         }
         return (databases, clients)
+    }
+
+    /// Logs a line for each second in which a write has ended its turn in one of the two ways.
+    private static func logTurns(of database: DqliteDatabase, to logger: Logger) async {
+        var last = database.client.lockTurns?.counts
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let counts = database.client.lockTurns?.counts
+            if counts?.replayed != last?.replayed { logger.notice("\(Situation.replayedWrite.message ?? "")") }
+            if counts?.moved != last?.moved { logger.notice("\(Situation.movedWrite.message ?? "")") }
+            last = counts
+        }
     }
 
     /// Runs clients until the run ends its writes, and then tells it that their journals are complete.

@@ -16,10 +16,13 @@ enum Situation: String, CaseIterable, Sendable {
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
     case noticedRemoval, slowStatement, keptGoodCopy, expiredMoments, unstoredChanges, waitForSpace
+    case replayedWrite, movedWrite
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
+        case .replayedWrite: "A write was replayed"
+        case .movedWrite: "A write has moved"
         case .expiredMoments: "Deleted old objects"
         case .unstoredChanges: "the last changes"
         case .keptGoodCopy: "keeps its good copy"

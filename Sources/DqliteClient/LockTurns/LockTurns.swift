@@ -1,0 +1,65 @@
+import DqliteProtocol
+import NIOCore
+import Synchronization
+
+/// Lets the `write` closures of a follower share turns with the write lock, and run on its own replica (rule 86).
+///
+/// One lock guards this object, each ``LockTurn``, and each ``TurnTransaction``.
+package final class LockTurns: Sendable {
+    /// The number of transactions by the way in which they have ended their part of a turn.
+    package struct Counts: Sendable {
+        /// They have run on the copy up to their COMMIT or ROLLBACK.
+        package var replayed: Int = 0
+        /// They have continued on the leader.
+        package var moved: Int = 0
+    }
+
+    struct State {
+        /// The transactions that wait for the lock, by their tickets.
+        var waiting: [UInt64: TurnTransaction] = [:]
+        var balance: TurnBalance = TurnBalance()
+        var counts: Counts = Counts()
+        var ignoresBalance: Bool = false
+        /// The work that has to be done without the lock, in order.
+        fileprivate var effects: [@Sendable () -> Void] = []
+
+        mutating func afterwards(_ effect: @escaping @Sendable () -> Void) { self.effects.append(effect) }
+    }
+
+    let replica: any OwnReplica
+    private let state: Mutex<State> = Mutex(State())
+
+    init(replica: any OwnReplica) { self.replica = replica }
+
+    package var counts: Counts { self.state.withLock { $0.counts } }
+
+    /// Makes the client take turns even if they do not pay, for tests.
+    package func ignoreBalance() { self.state.withLock { $0.ignoresBalance = true } }
+
+    /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not pay.
+    ///
+    /// - Returns: `true` if it will.
+    func adopt(_ session: DqliteConnection, until deadline: NIODeadline) -> Bool {
+        let now: NIODeadline = session.link.now
+        guard session.opened.has(.turns), deadline - now >= TurnTransaction.shortestTimeout * 2,
+            self.state.withLock({ $0.ignoresBalance || $0.balance.pays(now: now) })
+        else { return false }
+        self.replica.expectTurn(on: session.link.eventLoop)
+        let transaction: TurnTransaction = TurnTransaction(on: session, in: self)
+        session.turn.withLock { $0 = transaction }
+        return true
+    }
+
+    func change(_ body: (inout State) -> Void) {
+        let effects: [@Sendable () -> Void] = self.state.withLock { state in
+            body(&state)
+            return exchange(&state.effects, with: [])
+        }
+        for effect in effects { effect() }
+    }
+}
+
+extension DqliteClient {
+    /// The turns of this client, or `nil` if no node runs in its process.
+    package var lockTurns: LockTurns? { self.dialer.lockTurns }
+}

@@ -1,0 +1,45 @@
+import NIOCore
+
+/// Decides whether turns pay. They save round trips, but wait for a commit, and run each statement twice.
+///
+/// They do not pay with slow disks on a fast network, on a replica that lags, or for single statements on an idle
+/// follower. A wrong decision only costs time.
+struct TurnBalance {
+    /// The number of turns that are judged together.
+    private static let sample: Int = 8
+    /// After turns have lost time, they pause for so many times as long, within these limits.
+    private static let pauseFactor: Int64 = 50
+    private static let pauses: ClosedRange<TimeAmount> = .seconds(1)...(.seconds(30))
+
+    private var roundTrip: TimeAmount?
+    private var turns: Int = 0
+    private var savedTrips: Int64 = 0
+    private var cost: TimeAmount = .zero
+    private var pauseEnd: NIODeadline = .distantPast
+
+    func pays(now: NIODeadline) -> Bool { now >= self.pauseEnd }
+
+    /// Records how long the leader has taken to respond to a trivial request.
+    mutating func note(roundTrip: TimeAmount) {
+        self.roundTrip = self.roundTrip.map { .nanoseconds(($0 * 7 + roundTrip).nanoseconds / 8) } ?? roundTrip
+    }
+
+    /// Records a turn that has ended.
+    ///
+    /// - Parameters:
+    ///   - statements: The number of statements that have run on the copy.
+    ///   - cost: How long the turn has waited for earlier commits and for the copy.
+    mutating func note(statements: Int, cost: TimeAmount, now: NIODeadline) {
+        // Without a turn, each statement holds the lock for a round trip. A turn holds it for one.
+        (self.turns, self.savedTrips, self.cost) = (
+            self.turns + 1, self.savedTrips + Int64(statements - 1), self.cost + cost
+        )
+        guard let roundTrip else { return }
+        let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
+        guard self.turns >= Self.sample || loss >= LockTurn.timeLimit else { return }
+        if loss > .zero {
+            self.pauseEnd = now + min(max(loss * Self.pauseFactor, Self.pauses.lowerBound), Self.pauses.upperBound)
+        }
+        (self.turns, self.savedTrips, self.cost) = (0, 0, .zero)
+    }
+}

@@ -1,0 +1,257 @@
+import DqliteFraming
+import DqliteProtocol
+import DqliteWire
+import NIOCore
+
+/// Receives the requests of one transaction instead of its connection, and runs them on a private copy for as long as
+/// it can (rule 86).
+///
+/// The leader first gets BEGIN as a BeginTurnRequest, and then exactly one ReplayRequest. That contains COMMIT or
+/// ROLLBACK, or else the transaction *moves*: all its further requests go to the leader, as they do without a turn.
+///
+/// @unchecked: the lock of ``LockTurns`` guards all that changes. Each method with its state needs that lock.
+final class TurnTransaction: @unchecked Sendable {
+    private enum Phase {
+        /// BEGIN is not sent yet.
+        case new
+        /// It waits for the lock until this deadline, or for the transactions before it in its turn.
+        case waiting(until: NIODeadline)
+        case onCopy(LockTurn)
+        /// The ReplayRequest is sent.
+        case onLeader
+    }
+
+    private struct Call: Sendable {
+        var request: OutgoingRequest
+        let reply: Reply
+
+        /// The SQL if the request is the one that ends the transaction.
+        var ending: String? { self.request.sql.flatMap { $0 == "COMMIT" || $0 == "ROLLBACK" ? $0 : nil } }
+    }
+
+    /// The time that BEGIN must have left when the closure begins on the copy. If BEGIN failed after that, the
+    /// closures that have seen its changes would run again.
+    static let shortestTimeout: TimeAmount = .milliseconds(500)
+    /// The limits of a ReplayRequest.
+    private static let maximumStatements: Int = 1000
+    private static let maximumSize: Int = 1 << 20
+
+    let turns: LockTurns
+    let link: ConnectionLink
+    let database: String
+    private let requester: Requester
+    private let ticket: UInt64 = TransactionState.makeID()
+    private var phase: Phase = .new
+    /// The reply to BEGIN, until it has its response.
+    private var beginning: Reply?
+    private var hasLock: Bool = false
+    /// The requests without a response that the leader does not have. The first one may be running on the copy.
+    private var calls: CircularBuffer<Call> = CircularBuffer()
+    private var isRunning: Bool = false
+    private var statements: [ReplayedStatement] = []
+    private var size: Int = 0
+    /// Whether the closure has seen results that the leader has not confirmed.
+    private var isUnconfirmed: Bool = false
+
+    init(on session: DqliteConnection, in turns: LockTurns) {
+        (self.turns, self.link, self.database) = (turns, session.link, session.database)
+        self.requester = session.requester(inTransaction: true)
+    }
+
+    func submit(_ request: OutgoingRequest, reply: Reply) {
+        let call: Call = Call(request: request, reply: reply)
+        self.turns.change { state in
+            switch self.phase {
+            case .new where request.closedSession == 0: return self.requestTurn(call, &state)
+            case .new, .onLeader: return self.forward(call)
+            case .onCopy, .waiting: self.calls.append(call)
+            }
+            if request.closedSession != 0 { return self.endTurn(&state) }
+            guard case .waiting(let end) = self.phase else { return self.runNext(&state) }
+            if call.ending != nil { return self.move(&state) }
+            // Otherwise, the end of BEGIN ends the wait.
+            guard let deadline = request.deadline, deadline < end else { return }
+            self.link.eventLoop.scheduleTask(deadline: deadline) { [weak self, id = request.id] in self?.expire(id) }
+        }
+    }
+
+    private func expire(_ id: UInt64) {
+        self.turns.change { state in
+            guard case .waiting = self.phase, let index = self.calls.firstIndex(where: { $0.request.id == id }) else {
+                return
+            }
+            let call: Call = self.calls.remove(at: index)
+            state.afterwards { call.reply.fail(.deadlineExceeded(wasSent: false, mayWrite: call.request.mayWrite)) }
+        }
+    }
+
+    // MARK: BEGIN
+
+    private func requestTurn(_ call: Call, _ state: inout LockTurns.State) {
+        var request: OutgoingRequest = call.request
+        request.changeEnvelope { $0.anyBody = .beginTurn(BeginTurnRequest(ticket: self.ticket)) }
+        request.responseKind = .turn
+        (self.phase, self.beginning) = (.waiting(until: request.deadline ?? .distantFuture), call.reply)
+        state.waiting[self.ticket] = self
+        self.link.submit(request, reply: .calling { result in self.turns.change { self.began(result, &$0) } })
+    }
+
+    private func began(_ result: Result<ReceivedResponse, DqliteError>, _ state: inout LockTurns.State) {
+        let response: TurnResponse
+        do throws(DqliteError) {
+            let received: ReceivedResponse = try result.get()
+            guard let decoded = try? received.message(as: TurnResponse.self) else {
+                throw .protocolViolation("the response to BEGIN is malformed")
+            }
+            response = decoded
+        } catch {
+            state.afterwards { [reply = self.beginning.take()] in reply?.fail(error) }
+            return self.endTurn(&state)
+        }
+        self.hasLock = true
+        if case .onLeader = self.phase { self.respondToBegin(&state) }
+        if response.index != 0 { return LockTurn.begin(response, of: self, &state) }
+        // The turn to which the leader has assigned it has not reached it.
+        if case .waiting = self.phase { self.move(&state) }
+    }
+
+    private func respondToBegin(_ state: inout LockTurns.State) {
+        guard let reply = self.beginning.take() else { return }
+        state.afterwards { reply.succeed(.result(ResultResponse())) }
+    }
+
+    // MARK: On the copy
+
+    var canBegin: Bool {
+        guard case .waiting(let deadline) = self.phase else { return false }
+        return self.hasLock || deadline - self.link.now >= Self.shortestTimeout
+    }
+
+    func begin(in turn: LockTurn, _ state: inout LockTurns.State) {
+        (self.phase, state.waiting[self.ticket]) = (.onCopy(turn), nil)
+        self.respondToBegin(&state)
+        self.runNext(&state)
+    }
+
+    private func runNext(_ state: inout LockTurns.State) {
+        guard case .onCopy(let turn) = self.phase, !self.isRunning else { return }
+        while let call = self.calls.first {
+            if let sql = call.ending { return self.end(with: sql, in: turn, &state) }
+            guard self.statements.count < Self.maximumStatements,
+                self.size + call.request.bytes.readableBytes <= Self.maximumSize,
+                let statement = call.request.envelope.flatMap(ReplayedStatement.init)
+            else { return turn.end(&state) }
+            if call.reply.markSent() {
+                self.isRunning = true
+                return turn.run(statement, &state) { self.ran($0, $1, &$2) }
+            }
+            self.calls.removeFirst()
+        }
+    }
+
+    private func ran(_ statement: ReplayedStatement, _ response: CopyResponse?, _ state: inout LockTurns.State) {
+        guard let response, self.accepts(response) else { return self.endTurn(&state) }
+        let call: Call = self.calls.removeFirst()
+        var statement: ReplayedStatement = statement
+        statement.digest = response.digest
+        self.statements.append(statement)
+        self.size += call.request.bytes.readableBytes
+        (self.isRunning, self.isUnconfirmed) = (false, true)
+        state.afterwards { [now = self.link.now] in
+            switch response.body {
+            case .rows(let rows): call.reply.append(ResultPart(body: rows, wireSize: rows.readableBytes), isLast: true)
+            case .whole(.failure(let failure)):
+                call.reply.fail(DqliteError(failure, of: call.request, hasPart: false, now: now))
+            case .whole(let body): call.reply.succeed(body)
+            }
+        }
+        self.runNext(&state)
+    }
+
+    /// Returns `false` for rows that the connection may have to refuse.
+    private func accepts(_ response: CopyResponse) -> Bool {
+        guard case .rows(let rows) = response.body else { return true }
+        return rows.readableBytes < self.requester.configuration.maximumRowSize / 2
+    }
+
+    /// Sends COMMIT or ROLLBACK with the statements so far.
+    private func end(with sql: String, in turn: LockTurn, _ state: inout LockTurns.State) {
+        var call: Call = self.calls.removeFirst()
+        let replay: ReplayRequest = ReplayRequest(sql: sql, statements: exchange(&self.statements, with: []))
+        call.request.changeEnvelope { ($0.anyBody, $0.inTransaction) = (.replay(replay), true) }
+        self.link.submit(call.request, reply: call.reply)
+        state.counts.replayed += 1
+        self.continueOnLeader(&state)
+        turn.endTransaction(keepingChanges: sql == "COMMIT", &state)
+    }
+
+    // MARK: On the leader
+
+    private func endTurn(_ state: inout LockTurns.State) {
+        if case .onCopy(let turn) = self.phase { turn.end(&state) } else { self.move(&state) }
+    }
+
+    /// Sends the statements so far. No later request waits for the response, because the leader rejects them all unless
+    /// the replay has succeeded.
+    func move(_ state: inout LockTurns.State) {
+        if case .onLeader = self.phase { return }
+        let replay: ReplayRequest = ReplayRequest(sql: "", statements: exchange(&self.statements, with: []))
+        self.requester.post(replay) { result in
+            if case .success = result { self.turns.change { _ in self.isUnconfirmed = false } }
+        }
+        state.counts.moved += 1
+        if self.hasLock { self.respondToBegin(&state) }
+        self.continueOnLeader(&state)
+    }
+
+    private func continueOnLeader(_ state: inout LockTurns.State) {
+        (self.phase, state.waiting[self.ticket]) = (.onLeader, nil)
+        while let call = self.calls.popFirst() { self.forward(call) }
+    }
+
+    /// Call this with the lock, which keeps the requests in order. A socket never responds on the calling thread.
+    private func forward(_ call: Call) {
+        var call: Call = call
+        // A ROLLBACK that found no transaction would pass for the confirmation of what the closure has seen (rule 6).
+        if self.isUnconfirmed, call.ending != nil { call.request.changeEnvelope { $0.inTransaction = true } }
+        guard call.request.closedSession != 0 else { return self.link.submit(call.request, reply: call.reply) }
+        let reply: Reply = .calling { [start = self.link.now, reply = call.reply] result in
+            switch result {
+            case .failure(let error): reply.fail(error)
+            case .success(let response):
+                self.turns.change { $0.balance.note(roundTrip: self.link.now - start) }
+                reply.succeed(response)
+            }
+        }
+        self.link.submit(call.request, reply: reply)
+    }
+}
+
+extension OutgoingRequest {
+    /// The envelope in the frame of a request to another process.
+    fileprivate var envelope: Request? {
+        var (frame, decoder) = (self.bytes, EnvelopeDecoder(maximumSize: Requester.maximumRequestSize))
+        return try? decoder.decode(buffer: &frame)?.protobufMessage()
+    }
+
+    fileprivate mutating func changeEnvelope(_ change: (inout Request) -> Void) {
+        guard var envelope = self.envelope else { preconditionFailure("the client cannot read its own request") }
+        change(&envelope)
+        self.bytes = ByteBuffer()
+        self.bytes.writeEnvelope(envelope)
+    }
+}
+
+extension ReplayedStatement {
+    /// Returns `nil` for a request that is no plain statement of the transaction, such as a batch.
+    fileprivate init?(_ request: Request) {
+        guard request.inTransaction else { return nil }
+        self.init()
+        switch request.anyBody {
+        case .execSQL(let body): (self.sql, self.parameters) = (body.sql, body.parameters)
+        case .querySQL(let body): (self.sql, self.parameters, self.isQuery) = (body.sql, body.parameters, true)
+        default: return nil
+        }
+        self.wantsDeclaredTypes = request.wantsDeclaredTypes
+    }
+}

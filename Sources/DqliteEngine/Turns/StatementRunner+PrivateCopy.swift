@@ -1,0 +1,72 @@
+internal import CDqliteSQLite
+internal import DqliteProtocol
+
+/// The follower's side of a turn: a session whose one transaction never commits (rule 86).
+///
+/// Its connection takes the place of one on the overlay. Each transaction of the client is a savepoint there. Whatever
+/// the copy cannot do exactly like the leader is an error, after which the client continues on the leader.
+extension StatementRunner {
+    /// The memory for the pages of a private copy, in bytes.
+    static let maximumCopySize: Int = 4 << 20
+
+    private static let transactionOfClient: String = "\"dqlite turn\""
+    /// These statements depend on more than the rows of the database, or change more.
+    private static let needsLeader: Statement.Traits = [
+        .isPragma, .readsPragma, .isExplain, .isDefinition, .changesTemporary, .isVacuum, .isReindex,
+        .changesStatistics,
+    ]
+
+    private static var notOnCopy: EngineError {
+        EngineError(code: FailureCode.notAuthorized, message: "only the leader can run this statement")
+    }
+
+    /// Opens a connection to a private copy. It has none of the application's functions, collations, and modules.
+    func connectCopy() throws(EngineError) -> Writer {
+        // Without its replacement, SQLite's own definition would run.
+        if ConnectionDefinitions(of: self.database, .committed).mayMisreadSchema { throw Self.notOnCopy }
+        var limits: EngineConfiguration = self.configuration
+        limits.maximumValueSize = min(limits.maximumValueSize, Self.maximumCopySize / 4)
+        let authorizer: Authorizer = Authorizer(
+            isStateless: false, isReadOnly: false, maximumCacheSize: limits.maximumCacheSize, view: .overlay)
+        let connection: Connection = try Connection(
+            .overlay, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag, limits: limits,
+            isPrivate: true)
+        connection.progress.maximumCacheSize = Self.maximumCopySize
+        // The authorizer does not report the functions in the default of a column.
+        for (name, arguments): (String, Int32) in [("random", 0), ("randomblob", 1)] {
+            let result: Int32 = sqlite3_create_function_v2(
+                connection.handle, name, arguments, SQLITE_UTF8 | SQLITE_INNOCUOUS, nil,
+                { call, _, _ in sqlite3_result_error(call, "only the leader can choose random values", -1) }, nil, nil,
+                nil)
+            guard result == SQLITE_OK else { throw connection.error(ResultCode(result)) }
+        }
+        return Writer(
+            connection: connection, generation: self.database.generation,
+            statementCapacity: limits.statementCacheCapacity)
+    }
+
+    /// Call this just before a statement runs. It does nothing for a session on the leader.
+    func prepareCopy(for statement: Statement, on connection: Connection) throws(EngineError) {
+        let execution: Execution = self.running
+        guard case .onCopy(let boundary, _) = execution.context.turn else { return }
+        guard statement.traits.isDisjoint(with: Self.needsLeader), !connection.progress.exceedsCacheSize else {
+            throw Self.notOnCopy
+        }
+        guard boundary != .none, execution.isAtFirstStatement, !execution.run.wasCompiledAgain else { return }
+        let name: String = Self.transactionOfClient
+        try self.perform(on: connection) { () throws(EngineError) in
+            if case .next(let keepsChanges) = boundary {
+                // The leader refuses the COMMIT of a transaction that violates a deferred foreign key.
+                var (violations, highest): (Int32, Int32) = (0, 0)
+                sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0)
+                if !keepsChanges || violations != 0 { try connection.execute("ROLLBACK TO \(name)") }
+                try connection.execute("RELEASE \(name)")
+            }
+            try connection.execute("SAVEPOINT \(name)")
+        }
+        // On the leader, each transaction has a new session.
+        self.overlay?.forgetChanges()
+        connection.continueCounts(from: Connection.ChangeCounts())
+        sqlite3_set_last_insert_rowid(connection.handle, 0)
+    }
+}

@@ -1,0 +1,49 @@
+internal import DqliteRaft
+internal import DqliteThreads
+
+/// Lets the transactions of a follower have the write lock one after another (rule 86).
+extension WriterQueue {
+    /// The client of a session that waits for the lock.
+    struct Origin: Equatable {
+        var connection: ObjectIdentifier?
+        /// The ticket of its BeginTurnRequest, or `nil` for any other request.
+        var ticket: UInt64?
+    }
+
+    /// The number of transactions that can follow the first one of a turn.
+    private static let maximumTurnLength: Int = 128
+
+    /// Moves the waiting transactions of the holder's connection to the front.
+    ///
+    /// - Returns: Their tickets, and how long the holder has had the lock, or `nil` if it belongs to another turn.
+    mutating func beginTurn(
+        of owner: Owner, on connection: ObjectIdentifier?, now: Instant
+    ) -> (tickets: [UInt64], wait: Duration)? {
+        guard let holder, holder.owner == owner, !self.isHolderInTurn else { return nil }
+        var (turn, others): ([Waiter], [Waiter]) = ([], [])
+        // An overload refuses those that have waited longest, so a client that passed them would take their share.
+        var isOpen: Bool = connection != nil && !self.backlog.isOverloaded(at: Self.seconds(now))
+        while var waiter = self.waiters.popFirst() {
+            // A closure may wait for an earlier write of its own process, so it must not pass one.
+            let isOwn: Bool = waiter.origin.connection == connection
+            if isOwn, waiter.origin.ticket == nil || turn.count == Self.maximumTurnLength { isOpen = false }
+            guard isOwn, isOpen else {
+                others.append(waiter)
+                continue
+            }
+            // Its closure runs before it gets the lock, and would have to run again if the wait failed.
+            (waiter.isInTurn, waiter.deadline) = (true, max(waiter.deadline, now + .seconds(1)))
+            turn.append(waiter)
+        }
+        for waiter in turn + others { self.waiters.append(waiter) }
+        return (turn.compactMap(\.origin.ticket), now - holder.since)
+    }
+
+    /// Returns the rest of the holder's turn to their places, because they have not run on their replica.
+    mutating func endTurn(of owner: Owner) {
+        guard self.holder?.owner == owner, self.waiters.first?.isInTurn == true else { return }
+        var all: [Waiter] = []
+        while let waiter = self.waiters.popFirst() { all.append(waiter) }
+        for waiter in all.sorted(by: { $0.ticket < $1.ticket }) { self.waiters.append(waiter) }
+    }
+}
