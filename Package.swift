@@ -156,8 +156,9 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteSQL",
-                "DqliteTransport", "QueryGeneration", argumentParser, logging, nioCore, nioPosix, serviceLifecycle,
+                "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteProtocol",
+                "DqliteSQL", "DqliteTransport", "QueryGeneration", argumentParser, logging, nioCore, nioPosix,
+                serviceLifecycle,
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             swiftSettings: settings),

@@ -1402,6 +1402,51 @@ void   dqlite__list_sessions_request__free_unpacked
   assert(message->base.descriptor == &dqlite__list_sessions_request__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__list_costs_request__init
+                     (Dqlite__ListCostsRequest         *message)
+{
+  static const Dqlite__ListCostsRequest init_value = DQLITE__LIST_COSTS_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_costs_request__get_packed_size
+                     (const Dqlite__ListCostsRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_costs_request__pack
+                     (const Dqlite__ListCostsRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_costs_request__pack_to_buffer
+                     (const Dqlite__ListCostsRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListCostsRequest *
+       dqlite__list_costs_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListCostsRequest *)
+     protobuf_c_message_unpack (&dqlite__list_costs_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_costs_request__free_unpacked
+                     (Dqlite__ListCostsRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_costs_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__end_session_request__init
                      (Dqlite__EndSessionRequest         *message)
 {
@@ -2345,6 +2390,141 @@ void   dqlite__list_sessions_response__free_unpacked
   if(!message)
     return;
   assert(message->base.descriptor == &dqlite__list_sessions_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__list_costs_response__init
+                     (Dqlite__ListCostsResponse         *message)
+{
+  static const Dqlite__ListCostsResponse init_value = DQLITE__LIST_COSTS_RESPONSE__INIT;
+  *message = init_value;
+}
+size_t dqlite__list_costs_response__get_packed_size
+                     (const Dqlite__ListCostsResponse *message)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_response__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__list_costs_response__pack
+                     (const Dqlite__ListCostsResponse *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_response__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__list_costs_response__pack_to_buffer
+                     (const Dqlite__ListCostsResponse *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__list_costs_response__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ListCostsResponse *
+       dqlite__list_costs_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ListCostsResponse *)
+     protobuf_c_message_unpack (&dqlite__list_costs_response__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__list_costs_response__free_unpacked
+                     (Dqlite__ListCostsResponse *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__list_costs_response__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__cost_account__init
+                     (Dqlite__CostAccount         *message)
+{
+  static const Dqlite__CostAccount init_value = DQLITE__COST_ACCOUNT__INIT;
+  *message = init_value;
+}
+size_t dqlite__cost_account__get_packed_size
+                     (const Dqlite__CostAccount *message)
+{
+  assert(message->base.descriptor == &dqlite__cost_account__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__cost_account__pack
+                     (const Dqlite__CostAccount *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__cost_account__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__cost_account__pack_to_buffer
+                     (const Dqlite__CostAccount *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__cost_account__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__CostAccount *
+       dqlite__cost_account__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__CostAccount *)
+     protobuf_c_message_unpack (&dqlite__cost_account__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__cost_account__free_unpacked
+                     (Dqlite__CostAccount *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__cost_account__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__statement_costs__init
+                     (Dqlite__StatementCosts         *message)
+{
+  static const Dqlite__StatementCosts init_value = DQLITE__STATEMENT_COSTS__INIT;
+  *message = init_value;
+}
+size_t dqlite__statement_costs__get_packed_size
+                     (const Dqlite__StatementCosts *message)
+{
+  assert(message->base.descriptor == &dqlite__statement_costs__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__statement_costs__pack
+                     (const Dqlite__StatementCosts *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__statement_costs__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__statement_costs__pack_to_buffer
+                     (const Dqlite__StatementCosts *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__statement_costs__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__StatementCosts *
+       dqlite__statement_costs__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__StatementCosts *)
+     protobuf_c_message_unpack (&dqlite__statement_costs__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__statement_costs__free_unpacked
+                     (Dqlite__StatementCosts *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__statement_costs__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
 void   dqlite__session_report__init
@@ -4732,6 +4912,57 @@ const ProtobufCMessageDescriptor dqlite__list_sessions_request__descriptor =
   (ProtobufCMessageInit) dqlite__list_sessions_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+static const ProtobufCFieldDescriptor dqlite__list_costs_request__field_descriptors[2] =
+{
+  {
+    "databases",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListCostsRequest, databases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "recent_ms",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListCostsRequest, recent_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__list_costs_request__field_indices_by_name[] = {
+  0,   /* field[0] = databases */
+  1,   /* field[1] = recent_ms */
+};
+static const ProtobufCIntRange dqlite__list_costs_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor dqlite__list_costs_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListCostsRequest",
+  "ListCostsRequest",
+  "Dqlite__ListCostsRequest",
+  "dqlite",
+  sizeof(Dqlite__ListCostsRequest),
+  2,
+  dqlite__list_costs_request__field_descriptors,
+  dqlite__list_costs_request__field_indices_by_name,
+  1,  dqlite__list_costs_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_costs_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 static const ProtobufCFieldDescriptor dqlite__end_session_request__field_descriptors[1] =
 {
   {
@@ -5972,7 +6203,277 @@ const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor =
   (ProtobufCMessageInit) dqlite__list_sessions_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__session_report__field_descriptors[12] =
+static const ProtobufCFieldDescriptor dqlite__list_costs_response__field_descriptors[4] =
+{
+  {
+    "accounts",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__ListCostsResponse, n_accounts),
+    offsetof(Dqlite__ListCostsResponse, accounts),
+    &dqlite__cost_account__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "total",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListCostsResponse, total),
+    &dqlite__statement_costs__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "age_ms",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListCostsResponse, age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "number",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ListCostsResponse, number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__list_costs_response__field_indices_by_name[] = {
+  0,   /* field[0] = accounts */
+  2,   /* field[2] = age_ms */
+  3,   /* field[3] = number */
+  1,   /* field[1] = total */
+};
+static const ProtobufCIntRange dqlite__list_costs_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor dqlite__list_costs_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ListCostsResponse",
+  "ListCostsResponse",
+  "Dqlite__ListCostsResponse",
+  "dqlite",
+  sizeof(Dqlite__ListCostsResponse),
+  4,
+  dqlite__list_costs_response__field_descriptors,
+  dqlite__list_costs_response__field_indices_by_name,
+  1,  dqlite__list_costs_response__number_ranges,
+  (ProtobufCMessageInit) dqlite__list_costs_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__cost_account__field_descriptors[5] =
+{
+  {
+    "key",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CostAccount, key),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "number",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CostAccount, number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "text",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CostAccount, text),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "costs",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CostAccount, costs),
+    &dqlite__statement_costs__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "longest_database",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__CostAccount, longest_database),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__cost_account__field_indices_by_name[] = {
+  3,   /* field[3] = costs */
+  0,   /* field[0] = key */
+  4,   /* field[4] = longest_database */
+  1,   /* field[1] = number */
+  2,   /* field[2] = text */
+};
+static const ProtobufCIntRange dqlite__cost_account__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__cost_account__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.CostAccount",
+  "CostAccount",
+  "Dqlite__CostAccount",
+  "dqlite",
+  sizeof(Dqlite__CostAccount),
+  5,
+  dqlite__cost_account__field_descriptors,
+  dqlite__cost_account__field_indices_by_name,
+  1,  dqlite__cost_account__number_ranges,
+  (ProtobufCMessageInit) dqlite__cost_account__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__statement_costs__field_descriptors[6] =
+{
+  {
+    "calls",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, calls),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "time_nanoseconds",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, time_nanoseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "longest_nanoseconds",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, longest_nanoseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "scanned_rows",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, scanned_rows),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "written_pages",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, written_pages),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "errors",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatementCosts, errors),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__statement_costs__field_indices_by_name[] = {
+  0,   /* field[0] = calls */
+  5,   /* field[5] = errors */
+  2,   /* field[2] = longest_nanoseconds */
+  3,   /* field[3] = scanned_rows */
+  1,   /* field[1] = time_nanoseconds */
+  4,   /* field[4] = written_pages */
+};
+static const ProtobufCIntRange dqlite__statement_costs__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor dqlite__statement_costs__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.StatementCosts",
+  "StatementCosts",
+  "Dqlite__StatementCosts",
+  "dqlite",
+  sizeof(Dqlite__StatementCosts),
+  6,
+  dqlite__statement_costs__field_descriptors,
+  dqlite__statement_costs__field_indices_by_name,
+  1,  dqlite__statement_costs__number_ranges,
+  (ProtobufCMessageInit) dqlite__statement_costs__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__session_report__field_descriptors[13] =
 {
   {
     "number",
@@ -6118,6 +6619,18 @@ static const ProtobufCFieldDescriptor dqlite__session_report__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "transaction_age_ms",
+    13,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionReport, transaction_age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__session_report__field_indices_by_name[] = {
   4,   /* field[4] = age_ms */
@@ -6132,11 +6645,12 @@ static const unsigned dqlite__session_report__field_indices_by_name[] = {
   6,   /* field[6] = running */
   7,   /* field[7] = state_age_ms */
   5,   /* field[5] = statement */
+  12,   /* field[12] = transaction_age_ms */
 };
 static const ProtobufCIntRange dqlite__session_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 12 }
+  { 0, 13 }
 };
 const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
 {
@@ -6146,7 +6660,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   "Dqlite__SessionReport",
   "dqlite",
   sizeof(Dqlite__SessionReport),
-  12,
+  13,
   dqlite__session_report__field_descriptors,
   dqlite__session_report__field_indices_by_name,
   1,  dqlite__session_report__number_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
 {
   {
     "request_id",
@@ -1015,6 +1015,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "list_costs",
+    313,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, list_costs),
+    &dqlite__list_costs_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "begin_turn",
     314,
     PROTOBUF_C_LABEL_NONE,
@@ -1136,14 +1148,14 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
   },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  57,   /* field[57] = accepts_early_response */
+  58,   /* field[58] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
   46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  56,   /* field[56] = awaits_change */
+  57,   /* field[57] = awaits_change */
   12,   /* field[12] = batch */
-  50,   /* field[50] = begin_turn */
+  51,   /* field[51] = begin_turn */
   9,   /* field[9] = cancel */
   17,   /* field[17] = client */
   11,   /* field[11] = close_session */
@@ -1162,10 +1174,11 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  55,   /* field[55] = holds_snapshot */
+  56,   /* field[56] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
+  50,   /* field[50] = list_costs */
   40,   /* field[40] = list_databases */
   47,   /* field[47] = list_sessions */
   5,   /* field[5] = maximum_staleness_ms */
@@ -1178,34 +1191,33 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   41,   /* field[41] = raise_version */
   4,   /* field[4] = read_consistency */
   30,   /* field[30] = remove */
-  51,   /* field[51] = replay */
+  52,   /* field[52] = replay */
   0,   /* field[0] = request_id */
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  52,   /* field[52] = sends_heartbeats */
+  53,   /* field[53] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  54,   /* field[54] = wants_commit_index */
-  53,   /* field[53] = wants_declared_types */
-  59,   /* field[59] = wants_digest */
-  58,   /* field[58] = wants_end */
+  55,   /* field[55] = wants_commit_index */
+  54,   /* field[54] = wants_declared_types */
+  60,   /* field[60] = wants_digest */
+  59,   /* field[59] = wants_end */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
-static const ProtobufCIntRange dqlite__request__number_ranges[6 + 1] =
+static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
 {
   { 1, 0 },
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 314, 50 },
-  { 1000, 52 },
-  { 0, 60 }
+  { 1000, 53 },
+  { 0, 61 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1215,10 +1227,10 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  60,
+  61,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
-  6,  dqlite__request__number_ranges,
+  5,  dqlite__request__number_ranges,
   (ProtobufCMessageInit) dqlite__request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -1380,7 +1392,7 @@ const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
   (ProtobufCMessageInit) dqlite__batch_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[23] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[24] =
 {
   {
     "request_id",
@@ -1647,6 +1659,18 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[23] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "list_costs",
+    305,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Response, body_case),
+    offsetof(Dqlite__Response, list_costs),
+    &dqlite__list_costs_response__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "turn",
     306,
     PROTOBUF_C_LABEL_NONE,
@@ -1668,6 +1692,7 @@ static const unsigned dqlite__response__field_indices_by_name[] = {
   14,   /* field[14] = empty */
   6,   /* field[6] = failure */
   15,   /* field[15] = files */
+  22,   /* field[22] = list_costs */
   19,   /* field[19] = list_databases */
   21,   /* field[21] = list_sessions */
   16,   /* field[16] = metadata */
@@ -1680,18 +1705,17 @@ static const unsigned dqlite__response__field_indices_by_name[] = {
   9,   /* field[9] = servers */
   11,   /* field[11] = statement */
   17,   /* field[17] = status */
-  22,   /* field[22] = turn */
+  23,   /* field[23] = turn */
   18,   /* field[18] = verify */
   8,   /* field[8] = welcome */
 };
-static const ProtobufCIntRange dqlite__response__number_ranges[5 + 1] =
+static const ProtobufCIntRange dqlite__response__number_ranges[4 + 1] =
 {
   { 1, 0 },
   { 10, 4 },
   { 20, 6 },
   { 300, 17 },
-  { 306, 22 },
-  { 0, 23 }
+  { 0, 24 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1701,10 +1725,10 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  23,
+  24,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
-  5,  dqlite__response__number_ranges,
+  4,  dqlite__response__number_ranges,
   (ProtobufCMessageInit) dqlite__response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -162,7 +162,8 @@ package final class Engine: Sendable {
             sessionMemory: SessionMemory(limit: configuration.maximumSessionMemory), damaged: damaged,
             receipts: ReceiptStore(limit: configuration.maximumReceiptMemory), space: space,
             changes: configuration.recordsChanges ? ChangeRecords() : nil,
-            sweeper: Sweeper(clock: self.clock, pool: self.lanePool), events: events)
+            sweeper: Sweeper(clock: self.clock, pool: self.lanePool), accounts: Accounts(now: self.clock.nanoseconds),
+            events: events)
         self.state = Mutex(State(lastSession: configuration.sessionNumberBase, checkpoints: checkpoints))
         self.recoveryTarget = checkpoints.values.reduce(.zero) { $1.intent > $1.done ? max($0, $1.intent) : $0 }
         guard self.pool.start(), self.lanePool.start(), self.checkpointPool.start(), self.clock.start() else {

@@ -21,6 +21,7 @@ package final class Log: Sendable {
         var isAbandoned = false
         var damageHandler: (@Sendable (LogError) -> Void)?
         var mayAllocate: @Sendable (Int) -> Bool = { _ in true }
+        var syncObserver: (@Sendable (Duration) -> Void)?
     }
 
     /// The state of a log at one point in time.
@@ -115,9 +116,11 @@ package final class Log: Sendable {
             }
             guard let (action, current) = next else { break }
             var worker = current
+            let start = ContinuousClock.now
             let result = worker.result(of: action) { size in
                 monitor.withLock { $0.machine.isDesperate ? nil : $0.mayAllocate }?(size) ?? true
             }
+            if case .write = action { monitor.withLock { $0.syncObserver }?(.now - start) }
             let outcomes = monitor.withLock { state in
                 switch action {
                 case .begin(let segment, _): state.files[segment.number] = worker.file
@@ -298,6 +301,11 @@ package final class Log: Sendable {
     package func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool) {
         self.state.withLock { ($0.mayAllocate, $0.machine.awaitsAllocationLimit) = (mayAllocate, false) }
         self.state.wake()
+    }
+
+    /// Sets a function that learns how long each group of records took to write and sync. The log's thread calls it.
+    package func observeSyncs(_ observer: @escaping @Sendable (Duration) -> Void) {
+        self.state.withLock { $0.syncObserver = observer }
     }
 
     static func recordSize(ofBatch size: Int) -> Int { Record.headerSize + 24 + size }

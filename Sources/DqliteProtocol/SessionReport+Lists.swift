@@ -9,7 +9,12 @@ extension SessionReport {
 
     /// Returns `true` if a list shows this session before another one.
     package func precedes(_ other: SessionReport) -> Bool {
-        (self.urgency, self.lockAgeMilliseconds, self.stateAgeMilliseconds, other.number)
-            > (other.urgency, other.lockAgeMilliseconds, other.stateAgeMilliseconds, self.number)
+        (self.urgency, self.lockAgeMilliseconds, self.timeInState, other.number)
+            > (other.urgency, other.lockAgeMilliseconds, other.timeInState, self.number)
+    }
+
+    /// Between two statements, the age of the transaction counts, because its client may keep it busy.
+    private var timeInState: UInt64 {
+        self.running ? self.stateAgeMilliseconds : max(self.stateAgeMilliseconds, self.transactionAgeMilliseconds)
     }
 }

@@ -54,8 +54,7 @@ import Testing
         ],
         "DqliteCommand": [
             "DqliteFiles", "ArgumentParser", "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode",
-            "DqliteTransport",
-            "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
+            "DqliteProtocol", "DqliteTransport", "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
             "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]

@@ -23,6 +23,8 @@ public struct DqliteSessionList: Hashable, Sendable {
         public var stateAge: Duration
         /// Whether a transaction is open, or the snapshot of a live query.
         public var isInTransaction: Bool
+        /// The time since that transaction began, or `nil` without one, or if the member is too old to report it.
+        public var transactionAge: Duration?
         /// Whether the session has the write lock of its database.
         public var holdsWriteLock: Bool
         /// Whether the session waits for that lock.
@@ -40,8 +42,8 @@ public struct DqliteSessionList: Hashable, Sendable {
         public var omitted = 0
     }
 
-    /// The holders of write locks come first, then the sessions that wait for them, then those that run a statement.
-    /// Among equals, the one that has done so longest comes first.
+    /// The holders of write locks come first, then the sessions that wait for them, then those that run a statement,
+    /// then open transactions. Among equals, the one that has done so longest comes first.
     public var sessions: [Session] = []
     /// The members, in the order in which they joined.
     public var members: [Member] = []
@@ -55,8 +57,10 @@ extension DqliteSessionList.Session {
             clientAddress: report.clientAddress.isEmpty ? nil : report.clientAddress, database: report.database,
             age: .milliseconds(report.ageMilliseconds), statement: report.statement.isEmpty ? nil : report.statement,
             isRunning: report.running, stateAge: .milliseconds(report.stateAgeMilliseconds),
-            isInTransaction: report.inTransaction, holdsWriteLock: report.holdsWriteLock,
-            awaitsWriteLock: report.awaitsWriteLock,
+            isInTransaction: report.inTransaction,
+            transactionAge: report.transactionAgeMilliseconds > 0
+                ? .milliseconds(report.transactionAgeMilliseconds) : nil,
+            holdsWriteLock: report.holdsWriteLock, awaitsWriteLock: report.awaitsWriteLock,
             lockAge: wantsLock ? .milliseconds(report.lockAgeMilliseconds) : nil)
     }
 }

@@ -49,7 +49,7 @@ extension DqliteSessionList {
     }
 
     fileprivate var text: String {
-        let header = ["ID", "MEMBER", "CLIENT", "DATABASE", "AGE", "STATE", "WRITE LOCK", "STATEMENT"]
+        let header = ["ID", "MEMBER", "CLIENT", "DATABASE", "AGE", "STATE", "TRANSACTION", "WRITE LOCK", "STATEMENT"]
         let rows = self.sessions.map(\.cells)
         let table =
             rows.isEmpty
@@ -69,18 +69,19 @@ extension DqliteSessionList.Session {
 
     fileprivate var cells: [String] {
         let client = [self.clientName, self.clientAddress ?? "local"].compactMap(\.self).joined(separator: " at ")
-        let state = self.isRunning ? "running" : self.isInTransaction ? "in transaction" : "idle"
+        let state = self.isRunning ? "running" : self.isInTransaction ? "idle in transaction" : "idle"
+        let transaction = self.transactionAge.map(Self.time) ?? (self.isInTransaction ? "open" : "-")
         let lock = self.lockAge.map { (self.holdsWriteLock ? "holds " : "awaits ") + Self.time($0) }
         var sql = self.statement?.split(whereSeparator: \.isWhitespace).joined(separator: " ") ?? "-"
         if sql.count > Self.statementWidth { sql = sql.prefix(Self.statementWidth - 1) + "…" }
         return [
             self.id, self.member, client, self.database, Self.time(self.age), "\(state) \(Self.time(self.stateAge))",
-            lock ?? "-", sql,
+            transaction, lock ?? "-", sql,
         ]
     }
 
     /// Returns a time in the form of the settings, such as `12s`.
-    fileprivate static func time(_ duration: Duration) -> String {
+    static func time(_ duration: Duration) -> String {
         let units: [(Duration, String)] = [(.seconds(3600), "h"), (.seconds(60), "min"), (.seconds(1), "s")]
         let (unit, name) = units.first { duration >= $0.0 * 2 } ?? (.milliseconds(1), "ms")
         return "\(Int(duration / unit))\(name)"
@@ -100,6 +101,7 @@ private struct SessionsJSON: Encodable {
         let running: Bool
         let stateSeconds: Double
         let inTransaction: Bool
+        let transactionSeconds: Double?
         let holdsWriteLock: Bool
         let awaitsWriteLock: Bool
         let lockSeconds: Double?
@@ -122,6 +124,7 @@ private struct SessionsJSON: Encodable {
                 clientAddress: session.clientAddress, database: session.database,
                 ageSeconds: session.age / .seconds(1), statement: session.statement, running: session.isRunning,
                 stateSeconds: session.stateAge / .seconds(1), inTransaction: session.isInTransaction,
+                transactionSeconds: session.transactionAge.map { $0 / .seconds(1) },
                 holdsWriteLock: session.holdsWriteLock, awaitsWriteLock: session.awaitsWriteLock,
                 lockSeconds: session.lockAge.map { $0 / .seconds(1) })
         }

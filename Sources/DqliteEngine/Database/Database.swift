@@ -22,6 +22,7 @@ struct EngineParts: Sendable {
     let space: SpaceLedger
     let changes: ChangeRecords?
     let sweeper: Sweeper
+    let accounts: Accounts
     /// The number of checkpoints that wait for a thread.
     let waitingCheckpoints: Monitor<Int> = Monitor(0)
     /// Whether a checkpoint has synced the directory. The previous process may have ended before it did so.
@@ -138,6 +139,7 @@ final class Database: AlarmTarget {
     }
 
     let name: String
+    let label: AccountLabel
     let path: String
     /// The file that caches the checksums of the pages, or `nil`.
     let checksumPath: String?
@@ -176,6 +178,7 @@ final class Database: AlarmTarget {
         checkLimit: @escaping @Sendable () throws(EngineError) -> Void, checkpointed: @escaping @Sendable () -> Void
     ) throws(EngineError) {
         self.name = name
+        self.label = AccountLabel(name)
         self.path = "\(directory)/\(name)"
         self.checksumPath = parts.configuration.checksumDirectory.map { "\($0)/\(name)" }
         self.parts = parts

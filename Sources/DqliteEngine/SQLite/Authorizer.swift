@@ -68,6 +68,7 @@ final class Authorizer {
     var rejection: String?
     var findings = Findings()
     var changedTables: ChangedTables = ChangedTables()
+    var usedNames = UsedNames()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
@@ -119,6 +120,7 @@ final class Authorizer {
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
                 if action == SQLITE_FUNCTION, trigger == nil { authorizer.noteOwnCall(of: second) }
+                if authorizer.isCompiling { authorizer.usedNames.note(action, first, second) }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }
                 return authorizer.skipsAction ? SQLITE_IGNORE : SQLITE_DENY

@@ -16,9 +16,9 @@ final class Progress {
     private static let hitsPerCheck = 32
     /// The number of pages whose reading is too much work for the caller's thread.
     static let briefReads = Progress.briefWork * Progress.readsPerCheck
-    /// The time after which a statement leaves the caller's thread. Nearly all statements that take this long are
-    /// stopped earlier, because of their work. This limit covers instructions that are slow for another reason.
-    private static let briefDuration = Duration.milliseconds(10)
+    /// The nanoseconds after which a statement leaves the caller's thread. Nearly all statements that take this long
+    /// are stopped earlier, because of their work. This limit covers instructions that are slow for another reason.
+    private static let briefDuration: Int64 = 10_000_000
 
     /// The amount of work, in checks, after which a statement takes turns with others if it continues on another
     /// thread. It takes about 10 ms.
@@ -44,8 +44,8 @@ final class Progress {
     private var lastPages: (hits: Int32, reads: Int32)?
     /// The work so far, as of the last check.
     private var work = 0
-    /// The time at which the statement has to leave the caller's thread.
-    private var deadline = Instant(.zero)
+    /// The time at which the last brief statement began, in nanoseconds.
+    private(set) var briefStart: Int64 = 0
     /// Whether the statement runs on the caller's thread and has to be brief.
     private var isBrief = false
     /// Whether a statement was stopped because it was too much work for the caller's thread.
@@ -58,7 +58,8 @@ final class Progress {
         self.time = time
     }
 
-    private var now: Instant { self.time?() ?? .now }
+    /// The current time in nanoseconds.
+    var now: Int64 { self.time?().nanoseconds ?? Instant.nowInNanoseconds }
 
     /// The numbers of pages that the connection has found in its cache and read. They start again from zero at 2³¹.
     private var pages: (hits: Int32, reads: Int32) {
@@ -78,7 +79,7 @@ final class Progress {
         self.isLong = self.checks >= Self.longWork
         self.lastPages = nil
         self.isBrief = isBrief
-        if isBrief { self.deadline = self.now + Self.briefDuration }
+        if isBrief { self.briefStart = self.now }
         self.wasCutShort = false
     }
 
@@ -115,7 +116,7 @@ final class Progress {
             return !self.stopFlag.isSet
         }
         self.measure(self.pages)
-        if self.work < Self.briefWork, self.now < self.deadline { return true }
+        if self.work < Self.briefWork, self.now - self.briefStart < Self.briefDuration { return true }
         self.wasCutShort = true
         return false
     }

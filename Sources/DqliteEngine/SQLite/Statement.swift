@@ -71,6 +71,9 @@ final class Statement {
     private var hasColumnTypes = false
     /// The number of times that the SQL of the statement, with its views and triggers, contains LIKE or GLOB.
     private(set) var patternCount = 0
+    /// The statement without its values.
+    var label = AccountLabel.none
+    var immediateAccounts: ImmediateAccounts?
     /// Whether the last run was too much work for the caller's thread.
     var isLong = false
     /// Whether each instruction of the program is brief; see ``Bytecode``.

@@ -252,6 +252,7 @@ extension EngineSession {
     }
 
     func report(now: Instant, withStatement: Bool) -> SessionReport {
+        var (hasJustRead, transactionStart) = (false, self.runner.snapshot.start)
         var report = self.state.withLock { state in
             if withStatement, let operation = state.machine.unbegunOperation, operation.kind != .finalize {
                 self.runner.noteStatement(of: operation)
@@ -260,14 +261,17 @@ extension EngineSession {
                 number: self.number, clientName: state.client.name, clientAddress: state.client.address,
                 database: self.database.name)
             let (start, isIdle) = (state.machine.operationStart, state.machine.isIdle)
-            (report.running, report.inTransaction) = (start != nil, state.machine.isInTransaction)
-            let since = start ?? (isIdle ? state.machine.lastUse ?? self.opening : now)
+            report.running = start != nil
+            transactionStart = state.machine.transactionStart ?? transactionStart
+            var since = start ?? (isIdle ? state.machine.lastUse ?? self.opening : now)
+            if isIdle, let read = self.lastRead.end, read >= since { (since, hasJustRead) = (read, true) }
             report.stateAgeMilliseconds = (now - since).wholeMilliseconds
             return report
         }
         report.ageMilliseconds = (now - self.opening).wholeMilliseconds
-        if self.runner.snapshot.start != nil { report.inTransaction = true }
-        if withStatement { report.statement = self.runner.statementText.text }
+        report.inTransaction = transactionStart != nil
+        report.transactionAgeMilliseconds = transactionStart.map { max(1, (now - $0).wholeMilliseconds) } ?? 0
+        if withStatement { report.statement = hasJustRead ? self.lastRead.text : self.runner.statementText.text }
         return report
     }
 }
@@ -355,6 +359,7 @@ extension EngineSession {
     }
 
     var encoding: WireEncoding { self.runner.encoding }
+    var lastRead: LastRead { self.runner.lastRead }
 
     /// Returns whether a read can run outside of the session at the moment, and the prepared statement with the given
     /// number.
@@ -458,24 +463,6 @@ extension EngineSession {
 }
 
 // MARK: Slices
-
-/// The thread on which a slice runs, which determines what the slice may do.
-enum SliceThread {
-    /// The caller's thread, which must not block. It finds compiled statements and requests the write lock, but runs no
-    /// SQL.
-    case caller
-    /// A pool thread from the client's share, which runs this query.
-    case pool(RunningQuery)
-    /// A pool thread that ends an operation or the session, outside of the client's share of the threads.
-    case ending
-    /// A thread that only compiles statements, and begins and ends transactions.
-    case preparation
-    case lane
-    /// The caller's thread, while it keeps the lane from running anything else; see ``Lane/enter()``.
-    case callerInLane
-    /// A thread that reports a commit, or that this node is still the leader. It sends responses, but runs no SQL.
-    case completion
-}
 
 extension EngineSession: Job {
     // Without threads, all jobs run here.

@@ -44,7 +44,7 @@ extension EngineSession {
     @inline(__always)
     private func runInline<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
         if self.lacksDatabase { return nil }
-        return self.database.readImmediately(isCurrent: isCurrent) { reader in
+        return self.database.readImmediately(isCurrent: isCurrent, noting: self.lastRead) { reader in
             read.withSQL { reader.statements.statement(for: $0) }
         } run: { reader, statement in
             let memory = reader.rowMemory
@@ -86,7 +86,7 @@ extension EngineSession {
         }
         let number = script.sql == nil ? script.statementID : nil
         guard case .possible(let prepared) = self.immediateReads(preparedStatement: number) else { return false }
-        return self.database.readImmediately(isCurrent: isCurrent) { reader in
+        return self.database.readImmediately(isCurrent: isCurrent, noting: self.lastRead) { reader in
             if let sql = script.sql { return reader.statements.statement(for: sql) }
             return prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
         } run: { _, statement in
@@ -111,7 +111,7 @@ extension Database {
     ///   - run: Binds the parameters and reads the rows, or returns `nil` if this fails.
     @inline(__always)
     fileprivate func readImmediately<Result>(
-        isCurrent: Bool, _ find: (Reader) -> Statement?, run: (Reader, Statement) -> Result?
+        isCurrent: Bool, noting lastRead: LastRead, _ find: (Reader) -> Statement?, run: (Reader, Statement) -> Result?
     ) -> Result? {
         guard let reader = self.takeReader() else { return nil }
         defer { self.returnReader(reader) }
@@ -126,6 +126,7 @@ extension Database {
         let term = self.newestTerm
         let result = connection.charged { run(reader, statement) }
         statement.reset()
+        let scannedRows = statement.takeScannedRows()
         // The snapshot was opened before this point (rule 28).
         guard let result, isCurrent || self.holdsLease(in: term) else {
             if connection.progress.wasCutShort { statement.isLong = true }
@@ -133,6 +134,10 @@ extension Database {
             return nil
         }
         statement.isLong = connection.progress.end()
+        let end = connection.progress.now
+        var costs = StatementCosts(nanoseconds: end - connection.progress.briefStart)
+        costs.scannedRows = scannedRows
+        self.charge(costs, forImmediateRead: statement, at: end, noting: lastRead)
         return result
     }
 }

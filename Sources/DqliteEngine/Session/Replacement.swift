@@ -7,6 +7,9 @@ enum Replacement {
     case nothing
     /// A checked file with pages of the right size.
     case file(String, replacesContent: Bool, PlainDatabase.Interruption, DefinitionRecord)
+
+    /// The text that operators see instead of SQL.
+    var text: String { if case .nothing = self { "-- deletion of the database" } else { "-- import of a file" } }
 }
 
 extension StatementRunner {

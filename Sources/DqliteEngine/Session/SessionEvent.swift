@@ -18,6 +18,8 @@ package enum SessionEvent: Sendable {
     case limit(SessionReport, reason: String)
     /// A session has given up waiting for the write lock.
     case lockTimeout(holder: SessionReport, waiter: SessionReport)
+    /// A session has waited for the write lock, whether or not it has got it.
+    case lockWait(nanoseconds: Int64)
     /// A writer was refused, because more arrive than the database can run.
     case overload(database: String)
 }

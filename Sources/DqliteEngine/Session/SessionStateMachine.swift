@@ -156,6 +156,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
     }
 
     var isInTransaction: Bool { self.transaction != nil }
+    var transactionStart: Instant? { self.transaction?.start }
 
     /// When the current operation was requested, or `nil` if there is none.
     var operationStart: Instant? { if case .operating(let run) = self.state { run.start } else { nil } }

@@ -5,7 +5,7 @@ extension StatementRunner {
     /// Records the statement that an operation runs next. Call this only while no other thread runs a slice.
     func noteStatement(of execution: Execution) {
         if let replacement = execution.replacement {
-            var text = if case .nothing = replacement { "-- deletion of the database" } else { "-- import of a file" }
+            var text = replacement.text
             text.withUTF8 { self.statementText.set(UnsafeRawBufferPointer($0)) }
         } else if let sql = execution.script.sql {
             self.statementText.set(UnsafeRawBufferPointer(rebasing: sql[execution.script.offset...]))

@@ -19,6 +19,7 @@ extension StatementRunner {
                 message: "the session has \(self.registry.count) prepared statements, which is the limit; finalize some"
             )
         }
+        self.beginCall()
         var connection = try self.use(self.isPinned ? .overlay : .committed)
         let compiled: Statement.Compiled
         do throws(EngineError) {
@@ -29,6 +30,7 @@ extension StatementRunner {
             compiled = try self.compile(sql, from: 0, on: connection, keep: true)
         }
         guard let statement = compiled.statement else { throw Self.emptyStatement }
+        self.meter.call?.label = statement.label
         guard compiled.tail <= self.configuration.maximumStatementBytesPerSession - self.registry.byteCount else {
             throw EngineError(
                 code: FailureCode.full,
@@ -115,7 +117,11 @@ extension StatementRunner {
             connection.authorizer.hasOwnState = self.overlay?.hasOwnState ?? false
             connection.authorizer.isInBatch = self.running.context.isBatch
             connection.authorizer.busyTimeout = Int(self.writeTimeout / .milliseconds(1))
+            connection.authorizer.usedNames.removeAll()
             let compiled = try Statement.compile(sql, from: start, on: connection, keep: keep)
+            compiled.statement?.label = AccountLabel(
+                statement: UnsafeRawBufferPointer(rebasing: sql[start..<compiled.tail]), connection.authorizer.usedNames
+            )
             // Like SQLite's own settings, this takes effect when the PRAGMA is compiled.
             if let restoresDump = connection.authorizer.findings.restoresDump { connection.restoresDump = restoresDump }
             if let timeout = connection.authorizer.findings.busyTimeout { self.writeTimeout = .milliseconds(timeout) }

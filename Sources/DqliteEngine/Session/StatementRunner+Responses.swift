@@ -137,6 +137,7 @@ extension StatementRunner {
     func send(_ response: Execution.Response) {
         let (sink, end) = (self.running.sink, self.end)
         let role: TurnRole? = self.running.context.turn
+        self.chargeCall(endingWith: response)
         self.execution = nil
         switch response {
         case .failure(var error):

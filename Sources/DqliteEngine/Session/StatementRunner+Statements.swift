@@ -30,6 +30,7 @@ extension StatementRunner {
                 if execution.context.isBatch, execution.batch?.script == nil { return self.endBatch() }
                 execution.stage = .compile
             case .compile:
+                self.beginCall()
                 self.stopFlag.takeTurns()
                 // Check the transaction before compiling the statement, because some PRAGMAs take effect while they are
                 // compiled.
@@ -340,6 +341,7 @@ extension StatementRunner {
                 throw self.failure(ResultCode(Int32(clamping: error.code)))
             }
         }
+        self.endCall(of: statement)
         try self.checkWriteLock()
         self.releaseWriteLockUnlessWriting()
     }

@@ -34,6 +34,7 @@ final class StatementRunner: @unchecked Sendable {
     /// The snapshot for requests that hold one. Any thread may use it.
     let snapshot: HeldSnapshot
     let statementText = StatementText()
+    let lastRead = LastRead()
 
     /// The borrowed connection on the committed view, while a request uses it.
     var reader: Reader?
@@ -59,6 +60,7 @@ final class StatementRunner: @unchecked Sendable {
     /// Whether the client has results from its own replica that no replay has confirmed yet (rule 86).
     var awaitsReplay: Bool = false
     var execution: Execution?
+    var meter = Meter()
 
     init(
         number: UInt64, database: Database, mode: DatabaseName.Mode, encoding: WireEncoding, isStateless: Bool,
@@ -168,6 +170,7 @@ final class StatementRunner: @unchecked Sendable {
         default: break
         }
         let end: SliceEnd
+        self.startMeter()
         do throws(EngineError) {
             if self.stopFlag.isSet { throw self.stopped() }
             end =
@@ -177,6 +180,7 @@ final class StatementRunner: @unchecked Sendable {
         } catch {
             end = .finished(.failure(error))
         }
+        self.readMeter()
         // Return the reader only now, because its statements were still in use until here.
         if execution.run.view == .overlay {
             self.returnReader()

@@ -36,6 +36,7 @@ final class AlarmClock: @unchecked Sendable {
     init(time: (@Sendable () -> Instant)? = nil) { self.time = time }
 
     var now: Instant { self.time?() ?? .now }
+    var nanoseconds: Int64 { self.time?().nanoseconds ?? Instant.nowInNanoseconds }
 
     /// Starts the thread.
     ///

@@ -18,6 +18,19 @@ extension MonotonicInstant {
     /// This does not use `ContinuousClock`, because the compiler does not know the size of its instants, so copying
     /// them is slow.
     package static var now: Self {
+        let time = self.systemTime
+        return Self(
+            Duration(
+                secondsComponent: Int64(time.tv_sec), attosecondsComponent: Int64(time.tv_nsec) * 1_000_000_000))
+    }
+
+    /// The ``nanoseconds`` of ``now``, without the slow arithmetic of `Duration`.
+    static var nowInNanoseconds: Int64 {
+        let time = self.systemTime
+        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+    }
+
+    private static var systemTime: timespec {
         #if canImport(Darwin)
             let clock = CLOCK_MONOTONIC
         #else
@@ -25,9 +38,7 @@ extension MonotonicInstant {
         #endif
         var time = timespec()
         clock_gettime(clock, &time)
-        return Self(
-            Duration(
-                secondsComponent: Int64(time.tv_sec), attosecondsComponent: Int64(time.tv_nsec) * 1_000_000_000))
+        return time
     }
 
     /// The number of whole nanoseconds since the clock started.

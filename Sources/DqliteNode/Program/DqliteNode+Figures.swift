@@ -22,6 +22,7 @@ extension DqliteNode {
         let waiting = sessions.count { $0.awaitsWriteLock }
         let running = sessions.count { $0.running && !$0.awaitsWriteLock }
         let longest = sessions.filter(\.holdsWriteLock).map(\.lockAgeMilliseconds).max() ?? 0
+        let oldest = sessions.map(\.transactionAgeMilliseconds).max() ?? 0
         return [
             Figure(label: "dqlite_node_sessions", "The number of sessions", value: { _ in Double(sessions.count) }),
             Figure(
@@ -33,6 +34,9 @@ extension DqliteNode {
             Figure(
                 label: "dqlite_node_write_lock_age_seconds", "The longest time for which a session has held its lock",
                 value: { _ in Double(longest) / 1000 }),
+            Figure(
+                label: "dqlite_node_transaction_age_seconds", "The age of the oldest open transaction",
+                value: { _ in Double(oldest) / 1000 }),
         ]
     }
 

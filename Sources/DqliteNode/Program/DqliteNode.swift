@@ -185,6 +185,7 @@ public final class DqliteNode: Service {
         // Without an identity, the ID may be only a guess.
         if (try? directory.identity()) != nil { place.id = id }
         let metrics = NodeMetrics(keepsDurations: self.configuration.httpAddress != nil)
+        let storage = storage.map { CountedBackupStorage(base: $0, stored: metrics.backupBytes) }
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
         // Bind first, because other nodes need an address with the actual port. Connections are accepted later.

@@ -73,7 +73,9 @@ final class Member: Sendable {
         }
         let peers = PeerClient(configuration, surroundings.security?.credentials)
         let transport = PeerTransport(
-            greeter: greeter, group: PeerEventLoop.group, dial: peers.dialPeer, logger: logger)
+            greeter: greeter, group: PeerEventLoop.group,
+            dial: { peers.dialPeer($0, $1).countingSentBytes(in: metrics.replicationBytes) }, logger: logger)
+        log.observeSyncs { metrics.logSyncs.record(nanoseconds: TimeAmount($0).nanoseconds) }
         let clusterLog = ClusterLog(start.configurations.last?.configuration, logger: logger)
         var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
         delegate.viewChanged = { view in
@@ -138,7 +140,7 @@ final class Member: Sendable {
         #if PlantedDefects
             configuration.defects = self.configuration.engineDefects
         #endif
-        let engineLog = EngineLog(logger: self.surroundings.logger, refusals: self.metrics.refusedWrites)
+        let engineLog = EngineLog(logger: self.surroundings.logger, metrics: self.metrics)
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
@@ -252,7 +254,9 @@ extension Member: SnapshotMember {
         try self.transfers.checkLoss(of: key, on: sender, oldestUsableCopy: oldestUsableCopy)
     }
 
-    func connect(to node: NodeID) throws -> EventLoopFuture<any Channel> { try self.membership.connect(to: node) }
+    func connect(to node: NodeID) throws -> EventLoopFuture<any Channel> {
+        try self.membership.connect(to: node).countingSentBytes(in: self.metrics.replicationBytes)
+    }
 
     func closeEngine() {
         let old = self.engines.engine

@@ -32,6 +32,7 @@ final class FakeStorage: Storage {
     }
 
     func sessionReports(withStatements _: Bool) -> [SessionReport] { [] }
+    func costs(_: ListCostsRequest) -> ListCostsResponse { ListCostsResponse() }
     func endSession(_: UInt64, completion _: @escaping @Sendable () -> Void) -> SessionReport? { nil }
 
     func beginWriteSession() -> UInt64? { nil }

@@ -43,8 +43,8 @@ import Testing
     }
 
     @Test func sumOfDurationsOutgrows64Bits() throws {
-        let requests = try #require(NodeMetrics(keepsDurations: true).requests[.execSQL])
-        for _ in 0..<100 { requests.add(nanoseconds: 1_000_000_000 * 1_000_000_000) }
+        let requests = try #require(NodeMetrics(keepsDurations: true).requests[.execSQL]).durations
+        for _ in 0..<100 { requests.record(nanoseconds: 1_000_000_000 * 1_000_000_000) }
         #expect(abs(requests.seconds - 1e11) < 1)
     }
 

@@ -48,7 +48,7 @@ struct SessionCommandTests {
             let table = try await cluster.run("dqlite session list --members 10.0.0.1:9001")
             let row = try Regex(
                 "\n\(holder.id) +\(cluster.address(1)) +127.0.0.1:\\d+ +bookmarks +\\w+"
-                    + " +running \\w+ +holds \\w+ +DELETE"
+                    + " +running \\w+ +\\w+ +holds \\w+ +DELETE"
             )
             #expect(table.contains(row) && table.contains("…") && !table.contains("\u{1b}"), "\(table)")
             let metrics = try await cluster.http(1, "GET /metrics HTTP/1.1")
@@ -87,8 +87,8 @@ struct SessionCommandTests {
                 try cluster.start(0, "dqlite sql \(shop) bookmarks " + Self.script)
                 let holder = try await Self.holder(cluster, ops)
                 #expect(holder.clientName == "shop")
-                for command in ["list", "end " + holder.id] {
-                    let denied = try await cluster.attempt("dqlite session \(command) \(shop)")
+                for command in ["session list", "session end " + holder.id, "top"] {
+                    let denied = try await cluster.attempt("dqlite \(command) \(shop)")
                     #expect(denied.status == 1 && denied.output.isEmpty && denied.errors.contains("not authorized"))
                 }
                 try await cluster.run("dqlite session end \(holder.id) \(ops)")

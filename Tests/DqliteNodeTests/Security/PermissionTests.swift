@@ -69,6 +69,7 @@
             case .verify: [(VerifyRequest(), .administrator)]
             case .raiseVersion: [(RaiseVersionRequest(), .administrator)]
             case .listSessions: [(ListSessionsRequest(), .administrator)]
+            case .listCosts: [(ListCostsRequest(), .administrator)]
             case .endSession: [(EndSessionRequest(), .administrator)]
             case .upload: [(UploadRequest(piece: piece), .writer)]
             case .resolve: [(ResolveRequest(session: 1, sequence: 1), .writer)]

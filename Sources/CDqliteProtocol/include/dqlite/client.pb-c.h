@@ -47,6 +47,7 @@ typedef struct Dqlite__VerifyRequest Dqlite__VerifyRequest;
 typedef struct Dqlite__ListDatabasesRequest Dqlite__ListDatabasesRequest;
 typedef struct Dqlite__RaiseVersionRequest Dqlite__RaiseVersionRequest;
 typedef struct Dqlite__ListSessionsRequest Dqlite__ListSessionsRequest;
+typedef struct Dqlite__ListCostsRequest Dqlite__ListCostsRequest;
 typedef struct Dqlite__EndSessionRequest Dqlite__EndSessionRequest;
 typedef struct Dqlite__UploadRequest Dqlite__UploadRequest;
 typedef struct Dqlite__ResolveRequest Dqlite__ResolveRequest;
@@ -68,6 +69,9 @@ typedef struct Dqlite__VerifyResponse Dqlite__VerifyResponse;
 typedef struct Dqlite__ListDatabasesResponse Dqlite__ListDatabasesResponse;
 typedef struct Dqlite__RaiseVersionResponse Dqlite__RaiseVersionResponse;
 typedef struct Dqlite__ListSessionsResponse Dqlite__ListSessionsResponse;
+typedef struct Dqlite__ListCostsResponse Dqlite__ListCostsResponse;
+typedef struct Dqlite__CostAccount Dqlite__CostAccount;
+typedef struct Dqlite__StatementCosts Dqlite__StatementCosts;
 typedef struct Dqlite__SessionReport Dqlite__SessionReport;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
 typedef struct Dqlite__LeaderSetting Dqlite__LeaderSetting;
@@ -858,6 +862,27 @@ struct  Dqlite__ListSessionsRequest
 
 
 /*
+ * Asks a node what the statements of its clients have cost. Any node responds.
+ */
+struct  Dqlite__ListCostsRequest
+{
+  ProtobufCMessage base;
+  /*
+   * Whether the response has an account for each database, instead of one for each statement.
+   */
+  protobuf_c_boolean databases;
+  /*
+   * If this is not zero, the longest calls are those of this many of the last milliseconds, and of about a second more.
+   * A node remembers at least a minute. All other figures remain totals.
+   */
+  uint64_t recent_ms;
+};
+#define DQLITE__LIST_COSTS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_costs_request__descriptor) \
+    , 0, 0 }
+
+
+/*
  * Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
  */
 struct  Dqlite__EndSessionRequest
@@ -1354,6 +1379,103 @@ struct  Dqlite__ListSessionsResponse
 
 
 /*
+ * The response to ListCostsRequest.
+ */
+struct  Dqlite__ListCostsResponse
+{
+  ProtobufCMessage base;
+  /*
+   * At most 2,000 accounts, in any order. If a node needs more, it closes the cheap ones.
+   */
+  size_t n_accounts;
+  Dqlite__CostAccount **accounts;
+  /*
+   * The costs of all accounts, including the closed ones.
+   */
+  Dqlite__StatementCosts *total;
+  /*
+   * Milliseconds since the node began to count. It begins again after a restart, and after it has received a snapshot.
+   */
+  uint64_t age_ms;
+  /*
+   * Changes whenever the node begins to count again.
+   */
+  uint64_t number;
+};
+#define DQLITE__LIST_COSTS_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__list_costs_response__descriptor) \
+    , 0,NULL, NULL, 0, 0 }
+
+
+/*
+ * The costs of one statement in all databases of the reporting node, or those of all statements in one database.
+ */
+struct  Dqlite__CostAccount
+{
+  ProtobufCMessage base;
+  /*
+   * Identifies the statement or the database. It is the same on all nodes of a release.
+   */
+  uint64_t key;
+  /*
+   * Changes if the node closes the account and opens it again, so that its figures begin at zero.
+   */
+  uint64_t number;
+  /*
+   * The name of the database, or at most 1,024 bytes of the statement, without its values and comments.
+   */
+  char *text;
+  /*
+   * The costs since the account was opened.
+   */
+  Dqlite__StatementCosts *costs;
+  /*
+   * The database in which the longest call ran.
+   */
+  char *longest_database;
+};
+#define DQLITE__COST_ACCOUNT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__cost_account__descriptor) \
+    , 0, 0, (char *)protobuf_c_empty_string, NULL, (char *)protobuf_c_empty_string }
+
+
+/*
+ * The costs of some calls of statements. Sums wrap around.
+ */
+struct  Dqlite__StatementCosts
+{
+  ProtobufCMessage base;
+  /*
+   * Number of calls that have ended.
+   */
+  uint64_t calls;
+  /*
+   * The time for which they were compiled and run, without the waits for the write lock, commits, and clients.
+   */
+  uint64_t time_nanoseconds;
+  /*
+   * The highest such time of one call.
+   */
+  uint64_t longest_nanoseconds;
+  /*
+   * Number of rows that SQLite has stepped through without an index.
+   */
+  uint64_t scanned_rows;
+  /*
+   * Number of pages that SQLite has written.
+   */
+  uint64_t written_pages;
+  /*
+   * Number of calls that have failed.
+   */
+  uint64_t errors;
+};
+#define DQLITE__STATEMENT_COSTS__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__statement_costs__descriptor) \
+    , 0, 0, 0, 0, 0, 0 }
+
+
+/*
  * A session on the reporting node.
  */
 struct  Dqlite__SessionReport
@@ -1407,10 +1529,14 @@ struct  Dqlite__SessionReport
    * Milliseconds for which the session has held the lock, or has waited for it.
    */
   uint64_t lock_age_ms;
+  /*
+   * Milliseconds since the open transaction began, at least 1. Zero without one, or if the node is too old to send it.
+   */
+  uint64_t transaction_age_ms;
 };
 #define DQLITE__SESSION_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0 }
+    , 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0 }
 
 
 typedef enum {
@@ -2609,6 +2735,25 @@ Dqlite__ListSessionsRequest *
 void   dqlite__list_sessions_request__free_unpacked
                      (Dqlite__ListSessionsRequest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__ListCostsRequest methods */
+void   dqlite__list_costs_request__init
+                     (Dqlite__ListCostsRequest         *message);
+size_t dqlite__list_costs_request__get_packed_size
+                     (const Dqlite__ListCostsRequest   *message);
+size_t dqlite__list_costs_request__pack
+                     (const Dqlite__ListCostsRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__list_costs_request__pack_to_buffer
+                     (const Dqlite__ListCostsRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListCostsRequest *
+       dqlite__list_costs_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_costs_request__free_unpacked
+                     (Dqlite__ListCostsRequest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__EndSessionRequest methods */
 void   dqlite__end_session_request__init
                      (Dqlite__EndSessionRequest         *message);
@@ -3007,6 +3152,63 @@ Dqlite__ListSessionsResponse *
                       const uint8_t       *data);
 void   dqlite__list_sessions_response__free_unpacked
                      (Dqlite__ListSessionsResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ListCostsResponse methods */
+void   dqlite__list_costs_response__init
+                     (Dqlite__ListCostsResponse         *message);
+size_t dqlite__list_costs_response__get_packed_size
+                     (const Dqlite__ListCostsResponse   *message);
+size_t dqlite__list_costs_response__pack
+                     (const Dqlite__ListCostsResponse   *message,
+                      uint8_t             *out);
+size_t dqlite__list_costs_response__pack_to_buffer
+                     (const Dqlite__ListCostsResponse   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ListCostsResponse *
+       dqlite__list_costs_response__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__list_costs_response__free_unpacked
+                     (Dqlite__ListCostsResponse *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__CostAccount methods */
+void   dqlite__cost_account__init
+                     (Dqlite__CostAccount         *message);
+size_t dqlite__cost_account__get_packed_size
+                     (const Dqlite__CostAccount   *message);
+size_t dqlite__cost_account__pack
+                     (const Dqlite__CostAccount   *message,
+                      uint8_t             *out);
+size_t dqlite__cost_account__pack_to_buffer
+                     (const Dqlite__CostAccount   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__CostAccount *
+       dqlite__cost_account__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__cost_account__free_unpacked
+                     (Dqlite__CostAccount *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__StatementCosts methods */
+void   dqlite__statement_costs__init
+                     (Dqlite__StatementCosts         *message);
+size_t dqlite__statement_costs__get_packed_size
+                     (const Dqlite__StatementCosts   *message);
+size_t dqlite__statement_costs__pack
+                     (const Dqlite__StatementCosts   *message,
+                      uint8_t             *out);
+size_t dqlite__statement_costs__pack_to_buffer
+                     (const Dqlite__StatementCosts   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__StatementCosts *
+       dqlite__statement_costs__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__statement_costs__free_unpacked
+                     (Dqlite__StatementCosts *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__SessionReport methods */
 void   dqlite__session_report__init
@@ -3426,6 +3628,9 @@ typedef void (*Dqlite__RaiseVersionRequest_Closure)
 typedef void (*Dqlite__ListSessionsRequest_Closure)
                  (const Dqlite__ListSessionsRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__ListCostsRequest_Closure)
+                 (const Dqlite__ListCostsRequest *message,
+                  void *closure_data);
 typedef void (*Dqlite__EndSessionRequest_Closure)
                  (const Dqlite__EndSessionRequest *message,
                   void *closure_data);
@@ -3488,6 +3693,15 @@ typedef void (*Dqlite__RaiseVersionResponse_Closure)
                   void *closure_data);
 typedef void (*Dqlite__ListSessionsResponse_Closure)
                  (const Dqlite__ListSessionsResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__ListCostsResponse_Closure)
+                 (const Dqlite__ListCostsResponse *message,
+                  void *closure_data);
+typedef void (*Dqlite__CostAccount_Closure)
+                 (const Dqlite__CostAccount *message,
+                  void *closure_data);
+typedef void (*Dqlite__StatementCosts_Closure)
+                 (const Dqlite__StatementCosts *message,
                   void *closure_data);
 typedef void (*Dqlite__SessionReport_Closure)
                  (const Dqlite__SessionReport *message,
@@ -3580,6 +3794,7 @@ extern const ProtobufCMessageDescriptor dqlite__verify_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_databases_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_sessions_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_costs_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__end_session_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__upload_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__resolve_request__descriptor;
@@ -3601,6 +3816,9 @@ extern const ProtobufCMessageDescriptor dqlite__verify_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_databases_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raise_version_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_sessions_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__list_costs_response__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__cost_account__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__statement_costs__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__session_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__leader_setting__descriptor;

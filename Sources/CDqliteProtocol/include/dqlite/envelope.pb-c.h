@@ -95,6 +95,7 @@ typedef enum {
   DQLITE__REQUEST__BODY_LIST_SESSIONS = 310,
   DQLITE__REQUEST__BODY_END_SESSION = 311,
   DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH = 312,
+  DQLITE__REQUEST__BODY_LIST_COSTS = 313,
   DQLITE__REQUEST__BODY_BEGIN_TURN = 314,
   DQLITE__REQUEST__BODY_REPLAY = 315
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
@@ -256,6 +257,7 @@ struct  Dqlite__Request
     Dqlite__ListSessionsRequest *list_sessions;
     Dqlite__EndSessionRequest *end_session;
     Dqlite__OptimisticBatchRequest *optimistic_batch;
+    Dqlite__ListCostsRequest *list_costs;
     Dqlite__BeginTurnRequest *begin_turn;
     Dqlite__ReplayRequest *replay;
   };
@@ -355,6 +357,7 @@ typedef enum {
   DQLITE__RESPONSE__BODY_LIST_DATABASES = 302,
   DQLITE__RESPONSE__BODY_RAISE_VERSION = 303,
   DQLITE__RESPONSE__BODY_LIST_SESSIONS = 304,
+  DQLITE__RESPONSE__BODY_LIST_COSTS = 305,
   DQLITE__RESPONSE__BODY_TURN = 306
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__RESPONSE__BODY__CASE)
 } Dqlite__Response__BodyCase;
@@ -412,6 +415,7 @@ struct  Dqlite__Response
     Dqlite__ListDatabasesResponse *list_databases;
     Dqlite__RaiseVersionResponse *raise_version;
     Dqlite__ListSessionsResponse *list_sessions;
+    Dqlite__ListCostsResponse *list_costs;
     Dqlite__TurnResponse *turn;
   };
 };

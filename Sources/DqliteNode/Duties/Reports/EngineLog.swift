@@ -7,9 +7,9 @@ struct EngineLog: Sendable {
     private let writes: LargeWriteLog
     private let sessions: SessionLog
 
-    init(logger: Logger, refusals: NodeMetrics.Tally) {
+    init(logger: Logger, metrics: NodeMetrics) {
         (self.logger, self.writes) = (logger, LargeWriteLog(logger: logger))
-        self.sessions = SessionLog(logger: logger, refusals: refusals)
+        self.sessions = SessionLog(logger: logger, metrics: metrics)
     }
 
     func record(_ event: EngineEvent) {

@@ -10,9 +10,9 @@ final class SessionLog: Sendable {
 
     private let logger: Logger
     private let rate = LogRate<Kind>()
-    private let refusals: NodeMetrics.Tally
+    private let metrics: NodeMetrics?
 
-    init(logger: Logger, refusals: NodeMetrics.Tally = .init()) { (self.logger, self.refusals) = (logger, refusals) }
+    init(logger: Logger, metrics: NodeMetrics? = nil) { (self.logger, self.metrics) = (logger, metrics) }
 
     func log(_ event: SessionEvent) {
         switch event {
@@ -30,8 +30,9 @@ final class SessionLog: Sendable {
             self.log(.lockTimeout, .warning, message, about: "\(holder.number)") {
                 holder.metadata.merging(waiter.client.metadata(as: "waiter")) { $1 }
             }
+        case .lockWait(let nanoseconds): self.metrics?.lockWaits.record(nanoseconds: nanoseconds)
         case .overload(let database):
-            self.refusals.increment()
+            self.metrics?.refusedWrites.increment()
             self.log(.overload, .warning, "Refused a write, because the database is overloaded", about: database) {
                 ["dqlite.database": "\(database)"]
             }

@@ -14,6 +14,7 @@ protocol Storage: Sendable {
     func hasDatabase(_ name: String) throws(EngineError) -> Bool
     func beginWriteSession() -> UInt64?
     func sessionReports(withStatements: Bool) -> [SessionReport]
+    func costs(_ request: ListCostsRequest) throws(EngineError) -> ListCostsResponse
     /// See ``Engine/endSession(_:completion:)``.
     func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport?
 }
@@ -115,6 +116,11 @@ struct EngineStorage: Storage {
 
     func sessionReports(withStatements: Bool) -> [SessionReport] {
         self.slot.engine?.sessionReports(withStatements: withStatements) ?? []
+    }
+
+    func costs(_ request: ListCostsRequest) throws(EngineError) -> ListCostsResponse {
+        guard let engine = self.slot.engine else { throw .isReceiving }
+        return engine.costs(request)
     }
 
     func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport? {

@@ -2,7 +2,7 @@ import DqliteEngine
 import DqliteProtocol
 import NIOPosix
 
-/// The requests that the log attributes to their client, and the list of sessions.
+/// The requests that the log attributes to their client, and the lists of sessions and costs.
 extension Caller {
     /// The most sessions in a response, which then has less than 2 MiB.
     static let maximumListedSessions = 1000
@@ -13,6 +13,13 @@ extension Caller {
             let listed = Array(sessions.prefix(Self.maximumListedSessions))
             let omitted = UInt64(sessions.count - listed.count)
             respond(.listSessions(ListSessionsResponse(sessions: listed, omitted: omitted)))
+        }
+    }
+
+    func listCosts(_ request: ListCostsRequest) -> LocalResponse {
+        self.offTheEventLoop { respond in
+            let costs = Result { () throws(EngineError) in try self.node.storage.costs(request) }
+            respond(costs.map { .listCosts($0) }.response)
         }
     }
 

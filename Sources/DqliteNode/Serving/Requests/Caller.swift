@@ -84,6 +84,7 @@ package struct Caller: Sendable {
         }
         switch request {
         case .listSessions: return self.listSessions()
+        case .listCosts(let request): return self.listCosts(request)
         case .endSession(let end): return self.endSession(end.number)
         case .deleteDatabase(let delete): return self.deleteDatabase(delete.name)
         default: return self.node.response(to: request).map { self.restricted($0) }

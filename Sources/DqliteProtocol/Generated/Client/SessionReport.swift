@@ -28,6 +28,9 @@ public struct SessionReport: Hashable, Sendable {
     public var awaitsWriteLock: Bool
     /// Milliseconds for which the session has held the lock, or has waited for it.
     public var lockAgeMilliseconds: UInt64
+    /// Milliseconds since the open transaction began, at least 1. Zero without one, or if the node is too old to send
+    /// it.
+    public var transactionAgeMilliseconds: UInt64 = 0
 
     @inlinable
     public init(
@@ -81,6 +84,7 @@ extension SessionReport: ProtobufMessage {
         if self.holdsWriteLock { size &+= 2 }
         if self.awaitsWriteLock { size &+= 2 }
         if self.lockAgeMilliseconds != 0 { size &+= 1 &+ varintSize(self.lockAgeMilliseconds) }
+        if self.transactionAgeMilliseconds != 0 { size &+= 1 &+ varintSize(self.transactionAgeMilliseconds) }
         return size
     }
 
@@ -102,6 +106,9 @@ extension SessionReport: ProtobufMessage {
         if self.lockAgeMilliseconds != 0 {
             writer.varint(self.lockAgeMilliseconds, key: ProtobufKey.lockAgeMilliseconds)
         }
+        if self.transactionAgeMilliseconds != 0 {
+            writer.varint(self.transactionAgeMilliseconds, key: ProtobufKey.transactionAgeMilliseconds)
+        }
     }
 
     @inlinable
@@ -121,6 +128,7 @@ extension SessionReport: ProtobufMessage {
             case ProtobufKey.holdsWriteLock: self.holdsWriteLock = try reader.varint() != 0
             case ProtobufKey.awaitsWriteLock: self.awaitsWriteLock = try reader.varint() != 0
             case ProtobufKey.lockAgeMilliseconds: self.lockAgeMilliseconds = try reader.varint()
+            case ProtobufKey.transactionAgeMilliseconds: self.transactionAgeMilliseconds = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -142,5 +150,6 @@ extension SessionReport {
         @inlinable public static var holdsWriteLock: UInt32 { 80 }
         @inlinable public static var awaitsWriteLock: UInt32 { 88 }
         @inlinable public static var lockAgeMilliseconds: UInt32 { 96 }
+        @inlinable public static var transactionAgeMilliseconds: UInt32 { 104 }
     }
 }

@@ -172,6 +172,8 @@ public struct Request: Hashable, Sendable {
         /// limit of statements, but not in the result or in `failed_statement`. Without statements, the request takes
         /// no write lock.
         indirect case optimisticBatch(OptimisticBatchRequest)
+        /// Asks a node what the statements of its clients have cost. Any node responds.
+        indirect case listCosts(ListCostsRequest)
         /// Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next
         /// request of the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with
         /// Failure 516.
@@ -444,6 +446,7 @@ extension Request {
         @inlinable public static var listSessions: UInt32 { 2482 }
         @inlinable public static var endSession: UInt32 { 2490 }
         @inlinable public static var optimisticBatch: UInt32 { 2498 }
+        @inlinable public static var listCosts: UInt32 { 2506 }
         @inlinable public static var beginTurn: UInt32 { 2514 }
         @inlinable public static var replay: UInt32 { 2522 }
     }
@@ -710,6 +713,21 @@ extension Request {
         }
     }
 
+    /// Asks a node what the statements of its clients have cost. Any node responds.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listCosts: ListCostsRequest? {
+        get { if case .listCosts(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listCosts(newValue)
+            } else if case .listCosts? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
     /// Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next request
     /// of the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with Failure 516.
     ///
@@ -821,6 +839,7 @@ extension Request.AnyBody {
         case .listSessions(let value): value
         case .endSession(let value): value
         case .optimisticBatch(let value): value
+        case .listCosts(let value): value
         case .beginTurn(let value): value
         case .replay(let value): value
         }
@@ -866,6 +885,7 @@ extension Request.AnyBody {
         case .listSessions: (.administer, nil)
         case .endSession: (.administer, nil)
         case .optimisticBatch: (.read, nil)
+        case .listCosts: (.administer, nil)
         case .beginTurn: (.read, nil)
         case .replay: (.read, nil)
         }
@@ -912,6 +932,7 @@ extension Request.AnyBody {
         case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .endSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .optimisticBatch(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listCosts(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .beginTurn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .replay(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
@@ -958,6 +979,7 @@ extension Request.AnyBody {
         case .listSessions(let value): writer.message(value, key: Request.ProtobufKey.listSessions)
         case .endSession(let value): writer.message(value, key: Request.ProtobufKey.endSession)
         case .optimisticBatch(let value): writer.message(value, key: Request.ProtobufKey.optimisticBatch)
+        case .listCosts(let value): writer.message(value, key: Request.ProtobufKey.listCosts)
         case .beginTurn(let value): writer.message(value, key: Request.ProtobufKey.beginTurn)
         case .replay(let value): writer.message(value, key: Request.ProtobufKey.replay)
         }
@@ -1079,6 +1101,9 @@ extension Request.AnyBody {
         case Request.ProtobufKey.optimisticBatch:
             let part: OptimisticBatchRequest? = if case .optimisticBatch(let value)? = earlier { value } else { nil }
             self = .optimisticBatch(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.listCosts:
+            let part: ListCostsRequest? = if case .listCosts(let value)? = earlier { value } else { nil }
+            self = .listCosts(try reader.nestedMessage(after: part))
         case Request.ProtobufKey.beginTurn:
             let part: BeginTurnRequest? = if case .beginTurn(let value)? = earlier { value } else { nil }
             self = .beginTurn(try reader.nestedMessage(after: part))

@@ -163,6 +163,8 @@ extension RequestKind {
     case endSession = 311
     /// ``OptimisticBatchRequest``.
     case optimisticBatch = 312
+    /// ``ListCostsRequest``.
+    case listCosts = 313
     /// ``BeginTurnRequest``.
     case beginTurn = 314
     /// ``ReplayRequest``.
@@ -210,6 +212,7 @@ extension AnyRequestKind {
         case .listSessions: ListSessionsRequest.self
         case .endSession: EndSessionRequest.self
         case .optimisticBatch: OptimisticBatchRequest.self
+        case .listCosts: ListCostsRequest.self
         case .beginTurn: BeginTurnRequest.self
         case .replay: ReplayRequest.self
         }

@@ -95,6 +95,8 @@ public struct Response: Hashable, Sendable {
         indirect case raiseVersion(RaiseVersionResponse)
         /// The response to ListSessionsRequest.
         indirect case listSessions(ListSessionsResponse)
+        /// The response to ListCostsRequest.
+        indirect case listCosts(ListCostsResponse)
         /// The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
         indirect case turn(TurnResponse)
     }
@@ -197,6 +199,7 @@ extension Response {
         @inlinable public static var listDatabases: UInt32 { 2418 }
         @inlinable public static var raiseVersion: UInt32 { 2426 }
         @inlinable public static var listSessions: UInt32 { 2434 }
+        @inlinable public static var listCosts: UInt32 { 2442 }
         @inlinable public static var turn: UInt32 { 2450 }
     }
 }
@@ -321,6 +324,21 @@ extension Response {
         }
     }
 
+    /// The response to ListCostsRequest.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var listCosts: ListCostsResponse? {
+        get { if case .listCosts(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.listCosts(newValue)
+            } else if case .listCosts? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
+
     /// The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
     ///
     /// A value replaces any other member of `body`.
@@ -380,6 +398,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): value
         case .raiseVersion(let value): value
         case .listSessions(let value): value
+        case .listCosts(let value): value
         case .turn(let value): value
         }
     }
@@ -406,6 +425,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .raiseVersion(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .listSessions(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .listCosts(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .turn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
@@ -432,6 +452,7 @@ extension Response.AnyBody {
         case .listDatabases(let value): writer.message(value, key: Response.ProtobufKey.listDatabases)
         case .raiseVersion(let value): writer.message(value, key: Response.ProtobufKey.raiseVersion)
         case .listSessions(let value): writer.message(value, key: Response.ProtobufKey.listSessions)
+        case .listCosts(let value): writer.message(value, key: Response.ProtobufKey.listCosts)
         case .turn(let value): writer.message(value, key: Response.ProtobufKey.turn)
         }
     }
@@ -495,6 +516,9 @@ extension Response.AnyBody {
         case Response.ProtobufKey.listSessions:
             let part: ListSessionsResponse? = if case .listSessions(let value)? = earlier { value } else { nil }
             self = .listSessions(try reader.nestedMessage(after: part))
+        case Response.ProtobufKey.listCosts:
+            let part: ListCostsResponse? = if case .listCosts(let value)? = earlier { value } else { nil }
+            self = .listCosts(try reader.nestedMessage(after: part))
         case Response.ProtobufKey.turn:
             let part: TurnResponse? = if case .turn(let value)? = earlier { value } else { nil }
             self = .turn(try reader.nestedMessage(after: part))

@@ -89,6 +89,8 @@ extension ResponseKind {
     case raiseVersion = 303
     /// ``ListSessionsResponse``.
     case listSessions = 304
+    /// ``ListCostsResponse``.
+    case listCosts = 305
     /// ``TurnResponse``.
     case turn = 306
 }
@@ -115,6 +117,7 @@ extension AnyResponseKind {
         case .listDatabases: ListDatabasesResponse.self
         case .raiseVersion: RaiseVersionResponse.self
         case .listSessions: ListSessionsResponse.self
+        case .listCosts: ListCostsResponse.self
         case .turn: TurnResponse.self
         }
     }
