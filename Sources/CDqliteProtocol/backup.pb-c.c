@@ -142,7 +142,7 @@ void   dqlite__backup_entry__free_unpacked
   assert(message->base.descriptor == &dqlite__backup_entry__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[9] =
+static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[10] =
 {
   {
     "cluster_number",
@@ -252,8 +252,21 @@ static const ProtobufCFieldDescriptor dqlite__backup_object__field_descriptors[9
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "block_sizes",
+    10,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_UINT32,
+    offsetof(Dqlite__BackupObject, n_block_sizes),
+    offsetof(Dqlite__BackupObject, block_sizes),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__backup_object__field_indices_by_name[] = {
+  9,   /* field[9] = block_sizes */
   0,   /* field[0] = cluster_number */
   4,   /* field[4] = databases */
   6,   /* field[6] = entry_checksum */
@@ -267,7 +280,7 @@ static const unsigned dqlite__backup_object__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__backup_object__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 9 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
 {
@@ -277,7 +290,7 @@ const ProtobufCMessageDescriptor dqlite__backup_object__descriptor =
   "Dqlite__BackupObject",
   "dqlite",
   sizeof(Dqlite__BackupObject),
-  9,
+  10,
   dqlite__backup_object__field_descriptors,
   dqlite__backup_object__field_indices_by_name,
   1,  dqlite__backup_object__number_ranges,

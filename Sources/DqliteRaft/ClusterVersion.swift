@@ -23,6 +23,8 @@ package struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable,
     package static let replacedDefinitions = ClusterVersion(rawValue: 5)
     /// The first version that records the moves of the members' data directories.
     package static let moves: ClusterVersion = ClusterVersion(rawValue: 6)
+    /// The first version whose continuous backup can have compressed objects, which an older leader cannot continue.
+    package static let compressedBackups: ClusterVersion = ClusterVersion(rawValue: 6)
     /// The newest version that this program supports.
     package static let newest = ClusterVersion(rawValue: 6)
 

@@ -140,6 +140,23 @@ final class BackupSite: DqliteBackupStorage {
         try await self.base.list(prefix: "history-").filter { folder.isEmpty || $0.contains("/\(folder)/") }.sorted()
     }
 
+    /// Returns `true` if an object has a text, as it is stored or in a compressed block.
+    func contains(_ text: String) async throws -> Bool {
+        let zlib = Zlib(names: self.settings.zlibNames)
+        for name in try await self.objects() {
+            guard let bytes = try await self.base.get(name) else { continue }
+            if Data(bytes).has(text) { return true }
+            guard let object = try? StoredObject(bytes: bytes) else { continue }
+            for block in object.blocks where block.isCompressed {
+                let isPart: Bool = block.part < object.content.partChecksums.count
+                let part: [UInt8]? =
+                    isPart ? try await self.base.get(History.name(ofPart: block.part, of: name)) : object.rest
+                if let part, Data(try block.records(in: part, of: name, zlib) ?? []).has(text) { return true }
+            }
+        }
+        return false
+    }
+
     // MARK: Clusters
 
     func configure(_ configuration: inout DqliteNodeConfiguration) {
@@ -187,6 +204,22 @@ final class BackupSite: DqliteBackupStorage {
         }
         #expect(steps == steps.sorted())
         return steps
+    }
+}
+
+extension Data {
+    /// Returns `true` if the bytes contain a text. Foundation's own search is too slow for the files of a log.
+    func has(_ text: String) -> Bool {
+        let wanted = [UInt8](text.utf8)
+        return self.withUnsafeBytes { (memory: UnsafeRawBufferPointer) -> Bool in
+            var rest: UnsafeRawBufferPointer = memory
+            while let start = rest.baseAddress, let found = memchr(start, CInt(wanted[0]), rest.count) {
+                let position: Int = UnsafeRawPointer(found) - start
+                if rest.count - position >= wanted.count, memcmp(found, wanted, wanted.count) == 0 { return true }
+                rest = UnsafeRawBufferPointer(rebasing: rest[(position + 1)...])
+            }
+            return false
+        }
     }
 }
 

@@ -196,6 +196,7 @@ struct ContinuousBackupTests {
                 try await client.database(named: "idle").execute("CREATE TABLE t AS SELECT 'kept' AS a")
                 try await client.database(named: "gone").execute("CREATE TABLE t AS SELECT 'a secret' AS a")
                 try await cluster.waitForBackup()
+                #expect(try await site.contains("a secret"))
                 try await client.deleteDatabase(named: "gone")
                 var step = 0
                 func write(until condition: () async throws -> Bool) async throws {
@@ -222,6 +223,8 @@ struct ContinuousBackupTests {
                     let bytes = Data(try await site.base.get(name) ?? [])
                     #expect(bytes.range(of: Data("a secret".utf8)) == nil, "\(name)")
                 }
+                #expect(.now - start >= .seconds(8))
+                #expect(try runSQLite("SELECT a FROM t", in: await site.restore("idle")) == ["kept"])
             }
         }
     }

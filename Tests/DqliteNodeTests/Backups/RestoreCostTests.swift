@@ -1,5 +1,6 @@
 import DqliteClient
 import DqliteProtocol
+import DqliteRaft
 import DqliteTesting
 import DqliteWire
 import Foundation
@@ -59,11 +60,12 @@ struct RestoreCostTests {
 
     /// Runs a node that stores a round only on request. In each round, every tenant adds its number to its row.
     private func withTenants(
-        _ count: Int, on site: BackupSite,
+        _ count: Int, on site: BackupSite, version: ClusterVersion = .newest,
         _ body: (_ store: (_ rounds: Int) async throws -> Void, DqliteTestCluster) async throws -> Void
     ) async throws {
         try await site.withCluster(nodes: 1) {
             ($0.continuousBackup.interval, $0.continuousBackup.sizes.part) = (.seconds(3600), 5)
+            $0.newestVersion = version
         } _: { cluster, client in
             func store(_ sql: String) async throws {
                 try await cluster.waitForBackup()
@@ -73,7 +75,8 @@ struct RestoreCostTests {
                 }
                 await cluster.node(1)?.member.withLock { $0 }?.backup.status.storeChanges(within: .seconds(60))
             }
-            try await store("CREATE TABLE t AS SELECT 0 AS a")
+            // zlib halves this page.
+            try await store("CREATE TABLE t AS SELECT 0 AS a, hex(randomblob(1900)) AS b")
             try await body({ for _ in 0..<$0 { try await store("UPDATE t SET a = a + NUMBER") } }, cluster)
         }
     }
@@ -82,12 +85,15 @@ struct RestoreCostTests {
         let (tenants, rounds, page) = (12, 44, 4100)
         try await BackupSite.with { site in
             try await self.withTenants(tenants, on: site) { store, _ in try await store(rounds) }
-            let meter = Meter(site)
-            try await meter.reader().restore("tenant-7", to: site.path + "/out.db")
-            #expect(try runSQLite("SELECT a FROM t", in: site.path + "/out.db") == ["\(7 * rounds)"])
-            // The tenant has 2 pages, so it needs at most 16 rounds. Each has one of its pages, and a list of 1 KB.
-            let cost = meter.state.withLock { $0 }
-            #expect(cost.requests <= 2 * 16 + 2 && cost.bytes <= 16 * (page + 1500) && cost.mostAtOnce > 1)
+            // These rounds compress only their first part, which has the first five tenants by name.
+            for (tenant, size) in [(11, page * 6 / 10), (7, page)] {
+                let meter = Meter(site)
+                try await meter.reader().restore("tenant-\(tenant)", to: site.path + "/out.db")
+                #expect(try runSQLite("SELECT a FROM t", in: site.path + "/out.db") == ["\(tenant * rounds)"])
+                // The tenant has 2 pages, so it needs at most 16 rounds. Each has one of its pages, and a list of 1 KB.
+                let cost = meter.state.withLock { $0 }
+                #expect(cost.requests <= 2 * 16 + 2 && cost.bytes <= 16 * (size + 1500) && cost.mostAtOnce > 1)
+            }
 
             var stored = 0
             for name in try await site.objects() { stored += try await site.base.get(name)?.count ?? 0 }
@@ -125,7 +131,7 @@ struct RestoreCostTests {
 
     @Test func historyWhoseListsHaveNoChecksumContinues() async throws {
         try await BackupSite.with { site in
-            try await self.withTenants(3, on: site) { store, cluster in
+            try await self.withTenants(3, on: site, version: ClusterVersion(rawValue: 5)) { store, cluster in
                 try await store(3)
                 await cluster.stop(1)
                 // These are the bytes of 0.4.0.

@@ -9,14 +9,16 @@ import Testing
 
 @testable import DqliteNode
 
-/// Restores the backup in `Tests/BackupFixtures/format-1`, which every later version must read.
+/// Restores the backups in `Tests/BackupFixtures`, which every later version must read.
 @Suite(.exclusive, .timeLimit(.minutes(5)))
 struct StoredBackupTests {
     /// The fixture, in which one object is replaced or missing.
     private struct Changed: DqliteBackupStorage {
-        let base = DqliteBackupDirectory(StoredBackupTests.folder)
+        var format: Int = 1
         var name = ""
         var bytes: [UInt8]?
+
+        var base: DqliteBackupDirectory { DqliteBackupDirectory(StoredBackupTests.folder(of: self.format)) }
 
         func get(_ name: String) async throws -> [UInt8]? {
             try await name == self.name ? self.bytes : self.base.get(name)
@@ -34,14 +36,18 @@ struct StoredBackupTests {
         }
     }
 
-    private static let folder = URL(filePath: #filePath + "/../../../BackupFixtures/format-1").standardized.path
+    private static let formats: [Int] = [1, 2]
     /// The last transaction of the ledger at each moment, or 0 while it lacks its base.
     private static let steps = [0, 2, 3, 4, 5]
 
+    private static func folder(of format: Int) -> String {
+        URL(filePath: #filePath + "/../../../BackupFixtures/format-\(format)").standardized.path
+    }
+
     /// Makes the fixture of a new format, if `DQLITE_RECORD=1` is set and its folder does not exist.
-    private static func record() async throws {
+    private static func record(_ format: Int) async throws {
         guard ProcessInfo.processInfo.environment["DQLITE_RECORD"] == "1",
-            !FileManager.default.fileExists(atPath: Self.folder)
+            !FileManager.default.fileExists(atPath: Self.folder(of: format))
         else { return }
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) {
@@ -65,15 +71,15 @@ struct StoredBackupTests {
                     try await store()
                 }
             }
-            try FileManager.default.copyItem(atPath: site.path + "/site/backup", toPath: Self.folder)
+            try FileManager.default.copyItem(atPath: site.path + "/site/backup", toPath: Self.folder(of: format))
         }
     }
 
-    @Test func everyMomentOfTheFixtureIsRight() async throws {
-        try await Self.record()
+    @Test(arguments: formats) func everyMomentOfTheFixtureIsRight(format: Int) async throws {
+        try await Self.record(format)
         try await withTemporaryDirectoryAsync { path in
             var ledger = try Ledger(path: path + "/plain.db")
-            let (backup, file) = (try await Changed().reader(), path + "/out.db")
+            let (backup, file) = (try await Changed(format: format).reader(), path + "/out.db")
             try #require(backup.moments.count == Self.steps.count)
             #expect(try await backup.check() == [])
             for (time, step) in zip(backup.moments, Self.steps) where step > 0 {
@@ -94,11 +100,11 @@ struct StoredBackupTests {
         }
     }
 
-    @Test(arguments: ["missing", "shortened", "flipped", "swapped"])
-    func damagedObjectGivesTheRightDatabaseOrTheLastGoodTime(damage: String) async throws {
+    @Test(arguments: ["missing", "shortened", "flipped", "swapped"], formats)
+    func damagedObjectGivesTheRightDatabaseOrTheLastGoodTime(damage: String, format: Int) async throws {
         try await withTemporaryDirectoryAsync { path in
             var ledger = try Ledger(path: path + "/plain.db")
-            let (intact, file) = (Changed(), path + "/out.db")
+            let (intact, file) = (Changed(format: format), path + "/out.db")
             let (names, moments) = (
                 try await intact.list(prefix: "history-").sorted(), try await intact.reader().moments
             )
@@ -110,7 +116,8 @@ struct StoredBackupTests {
                     try await intact.get(damage == "swapped" ? names[(position + 1) % names.count] : name))
                 if damage == "shortened" { bytes.removeLast(bytes.count / 3 + 1) }
                 if damage == "flipped" { bytes[bytes.count * (position % 7) / 7] ^= 0x80 }
-                let backup = try await Changed(name: name, bytes: damage == "missing" ? nil : bytes).reader()
+                let backup = try await Changed(format: format, name: name, bytes: damage == "missing" ? nil : bytes)
+                    .reader()
                 let (problems, earlier) = (try await backup.check(), failures)
                 var lastGood: DqliteBackupTime?
                 for (time, step) in zip(moments, Self.steps) where step > 0 {
@@ -136,11 +143,11 @@ struct StoredBackupTests {
     @Test func newerFormatIsNoDamage() async throws {
         let name = try #require(try await Changed().list(prefix: "history-").sorted().last { !$0.contains(".") })
         var bytes = try #require(try await Changed().get(name))
-        bytes[8] = 2
+        bytes[8] = 3
         let error = await #expect(throws: DqliteNodeError.self) {
             try await Changed(name: name, bytes: bytes).reader().databases()
         }
-        #expect(error?.message.hasSuffix("has format 2, which needs a newer version of dqlite") == true)
+        #expect(error?.message.hasSuffix("has format 3, which needs a newer version of dqlite") == true)
     }
 
     @Test func historyFollowsTheNewestLeader() {

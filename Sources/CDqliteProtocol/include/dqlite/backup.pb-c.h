@@ -44,7 +44,7 @@ struct  Dqlite__BackupObject
    */
   uint32_t pages_per_part;
   /*
-   * The CRC-32C of each part.
+   * The CRC-32C of each part, as it is stored.
    */
   size_t n_part_checksums;
   uint32_t *part_checksums;
@@ -70,10 +70,15 @@ struct  Dqlite__BackupObject
    * this index is from a copy of the cluster.
    */
   uint64_t term_start;
+  /*
+   * The stored bytes of each block, in the order of the pages. Empty in format 1.
+   */
+  size_t n_block_sizes;
+  uint32_t *block_sizes;
 };
 #define DQLITE__BACKUP_OBJECT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__backup_object__descriptor) \
-    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0, 0, 0 }
+    , 0, NULL, 0, 0,NULL, 0,NULL, NULL, 0, 0, 0, 0,NULL }
 
 
 /*

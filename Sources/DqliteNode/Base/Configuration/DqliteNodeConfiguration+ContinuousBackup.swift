@@ -17,19 +17,21 @@ extension DqliteNodeConfiguration {
         /// How to reach S3.
         public var s3 = S3()
         package var sizes = Sizes()
+        /// The names of zlib on Linux and on macOS. Tests remove them.
+        package var zlibNames: [String] = ["libz.so.1", "/usr/lib/libz.1.dylib"]
 
         /// Creates the default settings for a location.
         public init(location: String? = nil) { self.location = location }
 
         /// Numbers of pages, which tests make small.
         package struct Sizes: Sendable {
-            /// The pages of a part, which is in memory as a whole.
+            /// The pages of a part, which is in memory as a whole. Readers accept no more in a compressed one.
             package var part = 2048
             /// Up to this size, a round has all pages of a new database. A larger one gets a base.
             package var smallDatabase = 4096
             /// A round avoids more pages than these, if a base can replace them.
             package var largeChange = 65536
-            /// A database gets a base when its rounds have more pages than these and than the database.
+            /// A database gets a base when its rounds have more pages than these, and have outgrown the database.
             package var changesPerBase = 16384
 
             /// Sizes with which a database of some hundred kilobytes uses every mechanism.

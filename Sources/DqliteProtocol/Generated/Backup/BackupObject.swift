@@ -10,7 +10,7 @@ public import DqliteWire
     public var link: BackupLink
     /// Number of pages in each part.
     public var pagesPerPart: UInt32
-    /// The CRC-32C of each part.
+    /// The CRC-32C of each part, as it is stored.
     public var partChecksums: [UInt32]
     /// All databases of a round, except for empty and deleted ones, or the one of a base. Their pages are in this
     /// order.
@@ -26,6 +26,8 @@ public import DqliteWire
     /// For the first round of a term: the first log index of that term, or zero. A round of a lower term that has
     /// reached this index is from a copy of the cluster.
     public var termStart: UInt64 = 0
+    /// The stored bytes of each block, in the order of the pages. Empty in format 1.
+    public var blockSizes: [UInt32] = []
 
     @inlinable
     public init(
@@ -70,6 +72,11 @@ extension BackupObject: ProtobufMessage {
         if self.entryChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.entryChecksum)) }
         if self.listChecksum != 0 { size &+= 1 &+ varintSize(UInt64(self.listChecksum)) }
         if self.termStart != 0 { size &+= 1 &+ varintSize(self.termStart) }
+        if !self.blockSizes.isEmpty {
+            var packedSize = 0
+            for element in self.blockSizes { packedSize &+= varintSize(UInt64(element)) }
+            size &+= 1 &+ lengthDelimitedSize(packedSize)
+        }
         return size
     }
 
@@ -89,6 +96,12 @@ extension BackupObject: ProtobufMessage {
         if self.entryChecksum != 0 { writer.varint(UInt64(self.entryChecksum), key: ProtobufKey.entryChecksum) }
         if self.listChecksum != 0 { writer.varint(UInt64(self.listChecksum), key: ProtobufKey.listChecksum) }
         if self.termStart != 0 { writer.varint(self.termStart, key: ProtobufKey.termStart) }
+        if !self.blockSizes.isEmpty {
+            var packedSize = 0
+            for element in self.blockSizes { packedSize &+= varintSize(UInt64(element)) }
+            writer.varint(UInt64(packedSize), key: ProtobufKey.blockSizes)
+            for element in self.blockSizes { writer.varint(UInt64(element)) }
+        }
     }
 
     @inlinable
@@ -111,6 +124,10 @@ extension BackupObject: ProtobufMessage {
             case ProtobufKey.entryChecksum: self.entryChecksum = UInt32(truncatingIfNeeded: try reader.varint())
             case ProtobufKey.listChecksum: self.listChecksum = UInt32(truncatingIfNeeded: try reader.varint())
             case ProtobufKey.termStart: self.termStart = try reader.varint()
+            case ProtobufKey.blockSizes:
+                var elements = try reader.nested("BackupObject")
+                while !elements.isAtEnd { self.blockSizes.append(UInt32(truncatingIfNeeded: try elements.varint())) }
+            case ProtobufKey.blockSizes & ~7: self.blockSizes.append(UInt32(truncatingIfNeeded: try reader.varint()))
             default: try reader.skip(key)
             }
         }
@@ -129,5 +146,6 @@ extension BackupObject {
         @inlinable public static var entryChecksum: UInt32 { 56 }
         @inlinable public static var listChecksum: UInt32 { 64 }
         @inlinable public static var termStart: UInt32 { 72 }
+        @inlinable public static var blockSizes: UInt32 { 82 }
     }
 }

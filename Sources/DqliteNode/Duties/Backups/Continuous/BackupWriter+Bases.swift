@@ -64,8 +64,10 @@ extension BackupWriter {
         guard entry.incompleteSince == 0 else { return true }
         // After a clock that was ahead, the changes would otherwise not age until its time has come.
         let age = Duration.milliseconds(abs(round.time.milliseconds - Int64(clamping: entry.changesSinceMilliseconds)))
+        // Compression about halves the pages, so a restore downloads no more with twice the changes.
+        let limit: UInt64 = UInt64(entry.pageCount) * (self.zlib == nil ? 1 : 2)
         return entry.changesSince != 0 && age >= min(self.settings.retention, .seconds(86400))
-            || entry.changedPages > max(UInt64(entry.pageCount), UInt64(self.settings.sizes.changesPerBase))
+            || entry.changedPages > max(limit, UInt64(self.settings.sizes.changesPerBase))
     }
 
     /// Stores all pages of a database, each part from its own moment. Later rounds have every page that changes in the
@@ -87,12 +89,16 @@ extension BackupWriter {
             if first == 1 { (content.link.index, end) = (part.index.rawValue, part.pageCount) }
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
             let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
+            let (bytes, sizes) = try await blocking { [zlib = self.zlib, records = part.records] in
+                PageBlock.pack(records, sizes: records.isEmpty ? [] : [records.count], zlib)
+            }
+            content.blockSizes += sizes
             guard part.records.count == size * StoredObject.recordSize else {
-                try await self.putAndCompare(name, StoredObject.bytes(of: content, rest: part.records))
+                try await self.putAndCompare(name, StoredObject.bytes(of: content, rest: bytes))
                 return content.link
             }
-            try await self.putAndCompare(History.name(ofPart: content.partChecksums.count, of: name), part.records)
-            content.partChecksums.append(StoredObject.checksum(of: part.records))
+            try await self.putAndCompare(History.name(ofPart: content.partChecksums.count, of: name), bytes)
+            content.partChecksums.append(StoredObject.checksum(of: bytes))
         }
     }
 

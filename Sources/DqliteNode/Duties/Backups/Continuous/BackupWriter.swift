@@ -76,6 +76,14 @@ final class BackupWriter: Sendable {
         return settings
     }
 
+    /// The library for new objects, or `nil` if this node lacks it, or if the cluster can still return to a program
+    /// that could not continue them (rule 43).
+    var zlib: Zlib? {
+        let view: ClusterView = self.member.driver.view
+        let isCommitted: Bool = self.member.driver.appliedIndex >= view.configurationIndex
+        return isCommitted && view.configuration.version >= .compressedBackups ? self.keeper.zlib : nil
+    }
+
     var member: Membership { self.keeper.member }
     var names: History { self.shared.withLock { $0.names } }
 
@@ -246,16 +254,39 @@ final class BackupWriter: Sendable {
         try await self.persist(.rounds) { try await self.storage.put(name, bytes: []) }
     }
 
+    /// A node commits pages faster than zlib compresses them, which takes a fifth of a second for each part. A round
+    /// therefore compresses one part for each second of the interval, and only its first one if a transfer or a stop
+    /// waits for it.
+    private func hasTimeToCompress(_ part: Int) -> Bool {
+        let status: BackupStatus = self.keeper.status.current
+        return part == 0 || part < self.settings.interval.components.seconds && status.requested <= status.served
+    }
+
     /// Stores the same bytes until it succeeds. A request that has failed can still take effect, so the number of the
     /// round must never stand for other content.
+    ///
+    /// The pages are compressed only now, because a snapshot that stays open delays checkpoints.
     private func upload(_ content: BackupObject, _ pages: StagedPages, as name: String) async throws {
-        for part in content.partChecksums.indices {
-            let bytes = try await blocking { try pages.read(part) }
-            try await self.persist(.rounds) {
-                try await self.storage.put(History.name(ofPart: part, of: name), bytes: bytes)
+        let blocks: [Int: [PageBlock]] = Dictionary(grouping: content.blocks ?? [], by: \.part)
+        let parts: Int = content.partChecksums.count
+        var (content, rest): (BackupObject, [UInt8]) = (content, [])
+        for part in 0...parts {
+            let zlib: Zlib? = self.hasTimeToCompress(part) ? self.zlib : nil
+            let (bytes, sizes) = try await blocking {
+                let records: [UInt8] = try part < parts ? pages.read(part) : pages.rest
+                return PageBlock.pack(records, sizes: blocks[part, default: []].map(\.size), zlib)
+            }
+            content.blockSizes += sizes
+            if part < parts {
+                content.partChecksums[part] = StoredObject.checksum(of: bytes)
+                try await self.persist(.rounds) {
+                    try await self.storage.put(History.name(ofPart: part, of: name), bytes: bytes)
+                }
+            } else {
+                rest = bytes
             }
         }
-        let bytes = try await blocking { StoredObject.bytes(of: content, rest: pages.rest) }
+        let bytes = try await blocking { [content, rest] in StoredObject.bytes(of: content, rest: rest) }
         try await self.persist(.rounds) { try await self.storage.put(name, bytes: bytes) }
     }
 }

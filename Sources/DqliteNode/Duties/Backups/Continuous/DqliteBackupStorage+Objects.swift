@@ -83,10 +83,10 @@ extension DqliteBackupStorage {
         return bytes
     }
 
-    func part(_ part: Int, of object: String, _ content: BackupObject) async throws -> [UInt8] {
-        try await self.read(History.name(ofPart: part, of: object)) { bytes in
-            bytes.count == Int(content.pagesPerPart) * StoredObject.recordSize
-                && StoredObject.checksum(of: bytes) == content.partChecksums[part] ? bytes : nil
+    func part(_ part: Int, of name: String, _ object: StoredObject) async throws -> [UInt8] {
+        try await self.read(History.name(ofPart: part, of: name)) { bytes in
+            bytes.count == object.partSizes[part]
+                && StoredObject.checksum(of: bytes) == object.content.partChecksums[part] ? bytes : nil
         }
     }
 

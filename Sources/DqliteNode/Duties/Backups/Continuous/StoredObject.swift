@@ -16,14 +16,17 @@ struct StoredObject: Sendable {
     static let maximumSize = 256 << 20
 
     private static let magic = Array("dqlitbak".utf8)
-    private static let format: UInt32 = 1
+    private static let formats: ClosedRange<UInt32> = 1...2
     /// The bytes before the list of the databases.
     private static let headerSize = 24
 
     let content: BackupObject
-    /// The pages that follow those of the parts, or `nil` if only the list was read.
-    let rest: [UInt8]?
-    /// The position of these pages in the object.
+    let blocks: [PageBlock]
+    /// The stored size of each part, and then that of the pages in the object itself.
+    let partSizes: [Int]
+    /// The blocks that follow those of the parts, or `nil` if only the list was read.
+    private(set) var rest: [UInt8]?
+    /// The position of these blocks in the object.
     let offset: Int
 
     init(bytes: [UInt8]) throws(Failure) {
@@ -32,50 +35,54 @@ struct StoredObject: Sendable {
         else { throw .damaged }
         let format: UInt32 = bytes.integer(at: 8)
         // The checksum does not cover the format, so only a plausible number counts.
-        guard format == Self.format else {
-            throw (Self.format..<256).contains(format) ? .newer(format: format) : .damaged
-        }
-        guard let (content, offset) = Self.list(in: bytes) else { throw .damaged }
-        (self.content, self.rest, self.offset) = (content, Array(bytes[offset...]), offset)
-        let pages = content.databases.reduce(0) { $0 + Int($1.storedPages) }
-        guard
-            (pages - content.partChecksums.count * Int(content.pagesPerPart)) * Self.recordSize == bytes.count - offset
-        else { throw .damaged }
+        if format > Self.formats.upperBound, format < 256 { throw .newer(format: format) }
+        guard let list = Self(list: bytes), list.partSizes.last == bytes.count - list.offset else { throw .damaged }
+        self = list
+        self.rest = Array(bytes[list.offset...])
     }
 
     /// Returns `nil` unless the start of an object has a list that matches its own checksum. 0.4.0 has stored none.
     init?(start bytes: [UInt8]) {
-        guard let (content, offset) = Self.list(in: bytes), content.listChecksum == Self.checksum(of: content) else {
+        guard let list = Self(list: bytes), list.content.listChecksum == Self.checksum(of: list.content) else {
             return nil
         }
-        (self.content, self.rest, self.offset) = (content, nil, offset)
+        self = list
     }
 
-    /// Returns where the list of an object ends, or `nil` if its first bytes do not tell.
-    static func endOfList(in bytes: [UInt8]) -> Int? {
-        guard bytes.count >= Self.headerSize, bytes.starts(with: Self.magic), bytes.integer(at: 8) == Self.format,
-            case let length = bytes.integer(at: 16) as UInt64, length <= Self.maximumSize
-        else { return nil }
-        return Self.headerSize + Int(length)
-    }
-
-    private static func list(in bytes: [UInt8]) -> (BackupObject, end: Int)? {
+    private init?(list bytes: [UInt8]) {
         guard let end = Self.endOfList(in: bytes), end <= bytes.count else { return nil }
         let content = bytes[Self.headerSize..<end].withUnsafeBytes { memory in
             var reader = ProtobufReader(memory, message: BackupObject.messageName)
             return try? BackupObject(protobuf: &reader)
         }
-        guard let content, (1...1 << 16).contains(content.pagesPerPart) else { return nil }
-        return (content, end)
+        guard let content, let blocks = content.blocks, bytes.integer(at: 8) == Self.format(of: content) else {
+            return nil
+        }
+        var partSizes = [Int](repeating: 0, count: content.partChecksums.count + 1)
+        for block in blocks { partSizes[block.part] = block.range.upperBound }
+        (self.content, self.blocks, self.partSizes, self.offset) = (content, blocks, partSizes, end)
+    }
+
+    private static func format(of content: BackupObject) -> UInt32 { content.blockSizes.isEmpty ? 1 : 2 }
+
+    /// Returns where the list of an object ends, or `nil` if its first bytes do not tell.
+    static func endOfList(in bytes: [UInt8]) -> Int? {
+        guard bytes.count >= Self.headerSize, bytes.starts(with: Self.magic),
+            Self.formats.contains(bytes.integer(at: 8) as UInt32),
+            case let length = bytes.integer(at: 16) as UInt64, length <= Self.maximumSize
+        else { return nil }
+        return Self.headerSize + Int(length)
     }
 
     static func bytes(of content: BackupObject, rest: [UInt8]) -> [UInt8] {
         var content = content
+        // Without a compressed block, the object keeps the format that older programs read.
+        if content.blocks?.contains(where: \.isCompressed) == false { content.blockSizes = [] }
         content.listChecksum = Self.checksum(of: content)
         let message = content.protobufBytes()
         var bytes = Self.magic
         bytes.reserveCapacity(Self.headerSize + message.count + rest.count)
-        bytes.append(integer: Self.format)
+        bytes.append(integer: Self.format(of: content))
         bytes.append(integer: UInt32(0))
         bytes.append(integer: UInt64(message.count))
         bytes += message

@@ -42,8 +42,8 @@ struct Assembly {
         }
 
         /// Writes the pages of which no newer version was added. Blocks on disk I/O.
-        fileprivate func add(_ positions: Range<Int>, of records: [UInt8]) throws {
-            for position in positions {
+        fileprivate func add(_ records: [UInt8]) throws {
+            for position in 0..<records.count / StoredObject.recordSize {
                 let number: UInt32 = records.integer(at: position * StoredObject.recordSize)
                 let slot = Int(number) - 1
                 guard self.isWritten.indices.contains(slot), !self.isWritten[slot] else { continue }
@@ -63,10 +63,14 @@ struct Assembly {
         var object: StoredObject
         /// The position of the part. The pages in the object itself count as the last one.
         var part: Int
-        /// The positions of the pages of each target, in order.
-        var shares: [(target: Target, positions: Range<Int>)]
+        /// The block of each target, in order.
+        var shares: [(target: Target, block: PageBlock)]
         /// The number of the first round that needs the piece.
         var since: UInt64
+
+        var isPart: Bool { self.part < self.object.content.partChecksums.count }
+        /// The name under which the storage has the piece.
+        var source: String { self.isPart ? History.name(ofPart: self.part, of: self.name) : self.name }
     }
 
     /// The number of objects that are read at once. Each can have 8 MiB.
@@ -74,11 +78,12 @@ struct Assembly {
 
     let storage: any DqliteBackupStorage
     let history: History
+    let zlib: Zlib?
     let targets: [Target]
     /// If the rounds have other databases too: the likely size of their lists. Only these lists and the pages of the
     /// targets are then read, and the digests stand in for the checksums of the objects.
     var listSize: Int?
-    /// Receives the number of bytes that were read.
+    /// Receives the size of the pages that were read.
     var progress: (Int) -> Void = { _ in }
 
     /// Fills the targets. If an object is missing or damaged, only those that need it fail.
@@ -97,7 +102,9 @@ struct Assembly {
         guard self.listSize != nil, !failed.isEmpty else { return }
         // Only the checksums of whole objects tell which one is damaged.
         for target in failed { target.reset() }
-        try await Self(storage: self.storage, history: self.history, targets: failed, progress: self.progress).run()
+        try await Self(
+            storage: self.storage, history: self.history, zlib: self.zlib, targets: failed, progress: self.progress
+        ).run()
     }
 
     private func addRounds() async throws {
@@ -164,22 +171,18 @@ struct Assembly {
         switch result {
         case .failure(let error): for target in targets { target.fail(error.description, since: since) }
         case .success(let object):
-            let (size, parts) = (Int(object.content.pagesPerPart), object.content.partChecksums.count)
-            var end = 0
-            for entry in object.content.databases {
-                var position = end
-                end += Int(entry.storedPages)
+            var wanted: [Int: Target] = [:]
+            for (position, entry) in object.content.databases.enumerated() {
                 guard let target = remaining.removeValue(forKey: DatabaseKey(entry.name)) else { continue }
                 links.append((target, entry.earlierChanges))
-                while position < end {
-                    let part = min(position / size, parts)
-                    let next = part == parts ? end : min(end, (part + 1) * size)
-                    if pieces.last?.name != name || pieces.last?.part != part {
-                        pieces.append(Piece(name: name, object: object, part: part, shares: [], since: since))
-                    }
-                    pieces[pieces.count - 1].shares.append((target, position - part * size..<next - part * size))
-                    position = next
+                wanted[position] = target
+            }
+            for block in object.blocks {
+                guard let target = wanted[block.database] else { continue }
+                if pieces.last?.name != name || pieces.last?.part != block.part {
+                    pieces.append(Piece(name: name, object: object, part: block.part, shares: [], since: since))
                 }
+                pieces[pieces.count - 1].shares.append((target, block))
             }
             for target in remaining.values { target.fail("\(name) lacks its pages", since: since) }
         }
@@ -190,16 +193,20 @@ struct Assembly {
     private func add(_ pieces: [Piece]) async throws {
         for first in stride(from: 0, to: pieces.count, by: Self.width) {
             let group = Array(pieces[first...].prefix(Self.width))
-            let results = try await Self.concurrently(group) { [storage] in try await Self.records(of: $0, storage) }
+            let results = try await Self.concurrently(group) { [storage] in try await Self.bytes(of: $0, storage) }
             for (piece, result) in zip(group, results) {
                 switch result {
                 case .failure(let error):
                     for share in piece.shares { share.target.fail(error.description, since: piece.since) }
-                case .success(let (start, records)):
-                    self.progress(records.count)
-                    try await blocking {
-                        for (target, positions) in piece.shares {
-                            try target.add(positions.lowerBound - start..<positions.upperBound - start, of: records)
+                case .success(let (start, bytes)):
+                    self.progress(piece.shares.reduce(0) { $0 + $1.block.size })
+                    try await blocking { [zlib] in
+                        for (target, block) in piece.shares {
+                            if let records = try block.records(in: bytes, from: start, of: piece.source, zlib) {
+                                try target.add(records)
+                            } else {
+                                target.fail("\(piece.source) is damaged", since: piece.since)
+                            }
                         }
                     }
                 }
@@ -207,19 +214,16 @@ struct Assembly {
         }
     }
 
-    /// Returns the records of a piece, and the position of the first one.
-    private static func records(of piece: Piece, _ storage: any DqliteBackupStorage) async throws -> (Int, [UInt8]) {
-        let (object, isPart) = (piece.object, piece.part < piece.object.content.partChecksums.count)
-        if let rest = object.rest {
-            return (0, isPart ? try await storage.part(piece.part, of: piece.name, object.content) : rest)
+    /// Returns stored bytes that include the blocks of a piece, and their position in the part.
+    private static func bytes(of piece: Piece, _ storage: any DqliteBackupStorage) async throws -> (Int, [UInt8]) {
+        if let rest = piece.object.rest {
+            return (0, piece.isPart ? try await storage.part(piece.part, of: piece.name, piece.object) : rest)
         }
-        let (name, offset) =
-            isPart ? (History.name(ofPart: piece.part, of: piece.name), 0) : (piece.name, object.offset)
-        let (start, end) = (piece.shares[0].positions.lowerBound, piece.shares.last?.positions.upperBound ?? 0)
-        let range = offset + start * StoredObject.recordSize..<offset + end * StoredObject.recordSize
-        let records = try await storage.range(range, of: name)
-        guard records.count == range.count else { throw UnusableObject(description: "\(name) is damaged") }
-        return (start, records)
+        let offset: Int = piece.isPart ? 0 : piece.object.offset
+        let (start, end) = (piece.shares[0].block.range.lowerBound, piece.shares.last?.block.range.upperBound ?? 0)
+        let bytes = try await storage.range(offset + start..<offset + end, of: piece.source)
+        guard bytes.count == end - start else { throw UnusableObject(description: "\(piece.source) is damaged") }
+        return (start, bytes)
     }
 
     private func read(_ objects: [(name: String, id: History.ID)], _ listSize: Int?) async throws
