@@ -11,6 +11,7 @@ struct RestoreCommand: AsyncParsableCommand {
             dqlite restore --from <location> [--time <time> | --moment <number>] --all <folder>
             dqlite restore --from <location> [--time <time> | --moment <number>] --list
             dqlite restore --from <location> --moments
+            dqlite restore --from <location> --check-newest
             dqlite restore --from <location> --check
             """,
         discussion: """
@@ -57,6 +58,9 @@ struct RestoreCommand: AsyncParsableCommand {
     @Flag(help: "Show the number and the time of every restore point.")
     var moments = false
 
+    @Flag(help: "Read what a restore of the newest restore point would, and fail if it is unusable.")
+    var checkNewest = false
+
     @Flag(help: "Read the whole backup, and fail if a restore point is unusable.")
     var check = false
 
@@ -82,14 +86,17 @@ struct RestoreCommand: AsyncParsableCommand {
     var file: String?
 
     func validate() throws {
-        guard [self.list, self.moments, self.check, self.all != nil, self.database != nil].count(where: { $0 }) == 1,
-            (self.database == nil) == (self.file == nil)
-        else {
+        let tasks: [Bool] = [
+            self.list, self.moments, self.check, self.checkNewest, self.all != nil, self.database != nil,
+        ]
+        guard tasks.count(where: { $0 }) == 1, (self.database == nil) == (self.file == nil) else {
             throw ValidationError(
-                "Specify either a database and a file, or one of --all, --list, --moments, and --check.")
+                "Specify either a database and a file, or one of --all, --list, --moments, --check-newest, and --check."
+            )
         }
-        guard [self.time != nil, self.moment != nil, self.moments || self.check].count(where: { $0 }) <= 1 else {
-            throw ValidationError("Specify at most one of --time, --moment, --moments, and --check.")
+        let choices: [Bool] = [self.time != nil, self.moment != nil, self.moments, self.check, self.checkNewest]
+        guard choices.count(where: { $0 }) <= 1 else {
+            throw ValidationError("Specify at most one of --time, --moment, --moments, --check-newest, and --check.")
         }
         guard self.file != "-" else {
             throw ValidationError("a database cannot go to standard output, because it is checked first; name a file")
@@ -102,7 +109,7 @@ struct RestoreCommand: AsyncParsableCommand {
         defer { line.end() }
         try await cancelingOnSignals { [self] in
             let text: String
-            if self.check {
+            if self.check || self.checkNewest {
                 text = try await self.checkEachCluster(settings, line)
             } else {
                 text = try await self.list ? self.listing(settings) : self.run(on: self.reader(settings, line))
@@ -151,8 +158,11 @@ struct RestoreCommand: AsyncParsableCommand {
         for var backup in all {
             backup.work = line.work
             let prefix: String = all.count > 1 ? "Cluster \(Terminal.safe(backup.cluster)): " : ""
-            problems += try await backup.check().map { prefix + $0 }
-            text += prefix + "The backup is intact, up to \(backup.moments.last?.description ?? "").\n"
+            let found: [String] = self.check ? try await backup.check() : try await backup.checkNewest()
+            problems += found.map { prefix + $0 }
+            let verdict: String =
+                self.check ? "The backup is intact, up to" : "The newest restore point is intact, from"
+            text += "\(prefix)\(verdict) \(backup.moments.last?.description ?? "").\n"
         }
         guard !problems.isEmpty else { return text }
         let shown = problems.prefix(20) + (problems.count > 20 ? ["and \(problems.count - 20) more"] : [])

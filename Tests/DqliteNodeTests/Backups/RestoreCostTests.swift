@@ -106,6 +106,26 @@ struct RestoreCostTests {
         }
     }
 
+    @Test func checkOfTheNewestMomentReadsWhatARestoreDoes() async throws {
+        try await BackupSite.with { site in
+            try await self.withTenants(2, on: site) { store, _ in try await store(36) }
+            let meters: [Meter] = [Meter(site), Meter(site), Meter(site)]
+            try await meters[0].reader().restoreAll(to: site.path + "/all")
+            #expect(try await meters[1].reader().checkNewest() == [])
+            #expect(try await meters[2].reader().check() == [])
+            let bytes: [Int] = meters.map { meter in meter.state.withLock { $0.bytes } }
+            #expect(bytes[1] == bytes[0] && bytes[2] > 2 * bytes[0])
+
+            let rounds: [String] = try await site.objects(in: "rounds")
+            let (old, needed) = (rounds[0], rounds[rounds.count - 2])
+            #expect(try await Meter(site, flipping: (old, 900)).reader().checkNewest() == [])
+            #expect(try await Meter(site, flipping: (old, 900)).reader().check() == ["\(old) is damaged"])
+            let problems: [String] = try await Meter(site, flipping: (needed, 900)).reader().checkNewest()
+            #expect(
+                problems == (1...2).map { "the newest moment cannot restore \"tenant-\($0)\": \(needed) is damaged" })
+        }
+    }
+
     /// A range lacks the checksum of its object. One bit turns the name of a tenant into that of another.
     @Test func changedBitGivesTheRightTenantOrNamesItsObject() async throws {
         try await BackupSite.with { site in
