@@ -219,9 +219,26 @@ struct ContinuousBackupTests {
                 let steps = try await site.checkAllMoments()
                 #expect(steps.count == moments.count && steps[0] > 1 && steps.last == step)
                 #expect(try runSQLite("SELECT a FROM t", in: await site.restore("idle", at: moments[0])) == ["kept"])
-                for name in try await site.objects() {
-                    let bytes = Data(try await site.base.get(name) ?? [])
-                    #expect(bytes.range(of: Data("a secret".utf8)) == nil, "\(name)")
+                #expect(try await !site.contains("a secret"))
+            }
+        }
+    }
+
+    /// The round with the deleted database also has the only copy of another one.
+    @Test func deletedDatabaseExpiresInAnIdleCluster() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster(nodes: 1) {
+                ($0.continuousBackup.interval, $0.continuousBackup.retention) = (.milliseconds(500), .seconds(8))
+            } _: { cluster, client in
+                try await cluster.waitForBackup()
+                try await client.database(named: "idle").execute("CREATE TABLE t AS SELECT 'kept' AS a")
+                try await client.database(named: "gone").execute("CREATE TABLE t AS SELECT 'a secret' AS a")
+                try await cluster.waitForBackup()
+                let start: ContinuousClock.Instant = .now
+                try await client.deleteDatabase(named: "gone")
+                while try await site.contains("a secret") {
+                    try #require(.now - start < .seconds(30))
+                    try await Task.sleep(for: .milliseconds(500))
                 }
                 #expect(.now - start >= .seconds(8))
                 #expect(try runSQLite("SELECT a FROM t", in: await site.restore("idle")) == ["kept"])

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Stores bases.
 extension BackupWriter {
-    /// Works after each new round, so an idle cluster sends no request.
+    /// Works after each new round, so an idle cluster rarely sends a request.
     func storeBasesWhenDue() async throws {
         var seen: History.Round?
         while true {

@@ -177,7 +177,7 @@ final class BackupWriter: Sendable {
         }
     }
 
-    /// Stores a round if anything has changed.
+    /// Stores a round if anything has changed, or if the last one is old.
     private func storeRound(after look: Look) async throws -> Look {
         let (start, last, previous) = (ContinuousClock.now, self.newest.current?.round, look.databases)
         let shared = self.shared.withLock { $0 }
@@ -193,6 +193,7 @@ final class BackupWriter: Sendable {
         self.keeper.note(outcome.problem ?? self.lastingLack(in: outcome.databases), in: .databases)
         self.keeper.note(last.flatMap(Self.disorder), in: .clock)
         if outcome.databases.count != previous.count || last != nil && last == shared.missingRound
+            || last.map(self.hasLastedTooLong) == true
             || zip(previous, outcome.databases).contains(where: { $0.isOutdated(by: $1) })
         {
             // The time follows all snapshots, so a moment has no later change.
@@ -225,6 +226,13 @@ final class BackupWriter: Sendable {
             if isComplete { status.completeAt = start }
         }
         return Look(databases: outcome.databases, start: start, lackedDisk: builder.pages.lacksDisk)
+    }
+
+    /// Only new rounds let moments expire and bases replace old objects. Without them, an idle cluster would keep
+    /// deleted data for ever.
+    private func hasLastedTooLong(_ round: History.Round) -> Bool {
+        let age = Duration.milliseconds(History.length(of: round, until: .now))
+        return self.isLeader && age >= self.settings.longestMoment
     }
 
     /// Names a database that cannot be restored, if the backup is behind.

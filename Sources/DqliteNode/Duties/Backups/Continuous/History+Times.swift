@@ -3,7 +3,7 @@
 extension History {
     /// Returns how long a moment has lasted, in milliseconds. If the clock has gone back, the size of that step stands
     /// for the unknown length.
-    private static func length(of moment: Round, until next: DqliteBackupTime) -> Int64 {
+    static func length(of moment: Round, until next: DqliteBackupTime) -> Int64 {
         abs(next.milliseconds - moment.time.milliseconds)
     }
 
@@ -40,7 +40,7 @@ extension History {
                 }
             }
         #endif
-        let longest = max(settings.retention / 8, settings.interval * 2)
+        let longest: Duration = settings.longestMoment
         var (moments, age, end) = (self.moments.prefix { $0.number <= newest.number }, Duration.zero, now)
         while let moment = moments.last {
             age = max(idle, age + min(longest, .milliseconds(Self.length(of: moment, until: end))))
@@ -49,4 +49,9 @@ extension History {
         }
         return moments
     }
+}
+
+extension DqliteNodeConfiguration.ContinuousBackup {
+    /// The most that one moment counts toward the retention period.
+    var longestMoment: Duration { max(self.retention / 8, self.interval * 2) }
 }
