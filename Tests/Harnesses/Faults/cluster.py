@@ -29,6 +29,8 @@ class Link:
 
     def __init__(self, port: int) -> None:
         self.port, self.delay, self.rate = port, 0.0, float("inf")
+        # The bytes that the link has carried, in both directions.
+        self.size = 0
         self.listener = socket.create_server(("127.0.0.1", 0))
         spawn(self.accept)
 
@@ -49,6 +51,7 @@ class Link:
     def receive(self, source: socket.socket, pieces: "queue.Queue[tuple[float, bytes]]") -> None:
         with contextlib.suppress(OSError):
             while piece := source.recv(1 << 16):
+                self.size += len(piece)
                 pieces.put((time.monotonic() + self.delay, piece))
         pieces.put((0, b""))
 
