@@ -397,4 +397,28 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("MoveRecord", Dqlite_MoveRecord.self) {
         UnsafeMutableRawPointer(dqlite__move_record__unpack(nil, $0, $1))
     },
+    OracleMessage("BeginTurnRequest", Dqlite_BeginTurnRequest.self) {
+        UnsafeMutableRawPointer(dqlite__begin_turn_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("TurnResponse", Dqlite_TurnResponse.self) {
+        UnsafeMutableRawPointer(dqlite__turn_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("ReplayRequest", Dqlite_ReplayRequest.self) {
+        UnsafeMutableRawPointer(dqlite__replay_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ReplayedStatement", Dqlite_ReplayedStatement.self) {
+        UnsafeMutableRawPointer(dqlite__replayed_statement__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListCostsRequest", Dqlite_ListCostsRequest.self) {
+        UnsafeMutableRawPointer(dqlite__list_costs_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("ListCostsResponse", Dqlite_ListCostsResponse.self) {
+        UnsafeMutableRawPointer(dqlite__list_costs_response__unpack(nil, $0, $1))
+    },
+    OracleMessage("CostAccount", Dqlite_CostAccount.self) {
+        UnsafeMutableRawPointer(dqlite__cost_account__unpack(nil, $0, $1))
+    },
+    OracleMessage("StatementCosts", Dqlite_StatementCosts.self) {
+        UnsafeMutableRawPointer(dqlite__statement_costs__unpack(nil, $0, $1))
+    },
 ]

@@ -57,6 +57,8 @@ public nonisolated struct Dqlite_BackupObject: Sendable {
 
   public var termStart: UInt64 = 0
 
+  public var blockSizes: [UInt32] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -176,7 +178,7 @@ fileprivate nonisolated let _protobuf_package = "dqlite"
 
 nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".BackupObject"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0\u{3}entry_checksum\0\u{3}list_checksum\0\u{3}term_start\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_number\0\u{1}link\0\u{3}pages_per_part\0\u{3}part_checksums\0\u{1}databases\0\u{3}next_base\0\u{3}entry_checksum\0\u{3}list_checksum\0\u{3}term_start\0\u{3}block_sizes\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -193,6 +195,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self.entryChecksum) }()
       case 8: try { try decoder.decodeSingularUInt32Field(value: &self.listChecksum) }()
       case 9: try { try decoder.decodeSingularUInt64Field(value: &self.termStart) }()
+      case 10: try { try decoder.decodeRepeatedUInt32Field(value: &self.blockSizes) }()
       default: break
       }
     }
@@ -230,6 +233,9 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     if self.termStart != 0 {
       try visitor.visitSingularUInt64Field(value: self.termStart, fieldNumber: 9)
     }
+    if !self.blockSizes.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.blockSizes, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -243,6 +249,7 @@ nonisolated extension Dqlite_BackupObject: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.entryChecksum != rhs.entryChecksum {return false}
     if lhs.listChecksum != rhs.listChecksum {return false}
     if lhs.termStart != rhs.termStart {return false}
+    if lhs.blockSizes != rhs.blockSizes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

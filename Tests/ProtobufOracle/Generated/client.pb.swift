@@ -115,6 +115,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case atomicBatch // = 5
   case namedSessions // = 6
   case checkedReads // = 7
+  case turns // = 8
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -131,6 +132,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 5: self = .atomicBatch
     case 6: self = .namedSessions
     case 7: self = .checkedReads
+    case 8: self = .turns
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -145,6 +147,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .atomicBatch: return 5
     case .namedSessions: return 6
     case .checkedReads: return 7
+    case .turns: return 8
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -159,6 +162,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .atomicBatch,
     .namedSessions,
     .checkedReads,
+    .turns,
   ]
 
 }
@@ -358,6 +362,74 @@ public nonisolated struct Dqlite_CheckedRead: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_BeginTurnRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var ticket: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_TurnResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var index: UInt64 = 0
+
+  public var tickets: [UInt64] = []
+
+  public var timeMs: UInt64 = 0
+
+  public var waitMicroseconds: UInt64 = 0
+
+  public var sqliteVersion: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_ReplayRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var sql: String = String()
+
+  public var statements: [Dqlite_ReplayedStatement] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_ReplayedStatement: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var sql: String = String()
+
+  public var parameters: [Dqlite_Value] = []
+
+  public var isQuery: Bool = false
+
+  public var wantsDeclaredTypes: Bool = false
+
+  public var timeMs: UInt64 = 0
+
+  public var digest: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_QuerySQLRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -549,6 +621,20 @@ public nonisolated struct Dqlite_ListSessionsRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_ListCostsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var databases: Bool = false
+
+  public var recentMs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -926,6 +1012,84 @@ public nonisolated struct Dqlite_ListSessionsResponse: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_ListCostsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var accounts: [Dqlite_CostAccount] = []
+
+  public var total: Dqlite_StatementCosts {
+    get {_total ?? Dqlite_StatementCosts()}
+    set {_total = newValue}
+  }
+  /// Returns true if `total` has been explicitly set.
+  public var hasTotal: Bool {self._total != nil}
+  /// Clears the value of `total`. Subsequent reads from it will return its default value.
+  public mutating func clearTotal() {self._total = nil}
+
+  public var ageMs: UInt64 = 0
+
+  public var number: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _total: Dqlite_StatementCosts? = nil
+}
+
+public nonisolated struct Dqlite_CostAccount: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var key: UInt64 = 0
+
+  public var number: UInt64 = 0
+
+  public var text: String = String()
+
+  public var costs: Dqlite_StatementCosts {
+    get {_costs ?? Dqlite_StatementCosts()}
+    set {_costs = newValue}
+  }
+  /// Returns true if `costs` has been explicitly set.
+  public var hasCosts: Bool {self._costs != nil}
+  /// Clears the value of `costs`. Subsequent reads from it will return its default value.
+  public mutating func clearCosts() {self._costs = nil}
+
+  public var longestDatabase: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _costs: Dqlite_StatementCosts? = nil
+}
+
+public nonisolated struct Dqlite_StatementCosts: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var calls: UInt64 = 0
+
+  public var timeNanoseconds: UInt64 = 0
+
+  public var longestNanoseconds: UInt64 = 0
+
+  public var scannedRows: UInt64 = 0
+
+  public var writtenPages: UInt64 = 0
+
+  public var errors: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_SessionReport: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -954,6 +1118,8 @@ public nonisolated struct Dqlite_SessionReport: Sendable {
   public var awaitsWriteLock: Bool = false
 
   public var lockAgeMs: UInt64 = 0
+
+  public var transactionAgeMs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1438,7 +1604,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -1910,6 +2076,176 @@ nonisolated extension Dqlite_CheckedRead: SwiftProtobuf.Message, SwiftProtobuf._
   }
 }
 
+nonisolated extension Dqlite_BeginTurnRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".BeginTurnRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}ticket\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.ticket) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.ticket != 0 {
+      try visitor.visitSingularUInt64Field(value: self.ticket, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_BeginTurnRequest, rhs: Dqlite_BeginTurnRequest) -> Bool {
+    if lhs.ticket != rhs.ticket {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_TurnResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".TurnResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}index\0\u{1}tickets\0\u{3}time_ms\0\u{3}wait_microseconds\0\u{3}sqlite_version\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 2: try { try decoder.decodeRepeatedUInt64Field(value: &self.tickets) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.timeMs) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.waitMicroseconds) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.sqliteVersion) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 1)
+    }
+    if !self.tickets.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.tickets, fieldNumber: 2)
+    }
+    if self.timeMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeMs, fieldNumber: 3)
+    }
+    if self.waitMicroseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.waitMicroseconds, fieldNumber: 4)
+    }
+    if self.sqliteVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.sqliteVersion, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_TurnResponse, rhs: Dqlite_TurnResponse) -> Bool {
+    if lhs.index != rhs.index {return false}
+    if lhs.tickets != rhs.tickets {return false}
+    if lhs.timeMs != rhs.timeMs {return false}
+    if lhs.waitMicroseconds != rhs.waitMicroseconds {return false}
+    if lhs.sqliteVersion != rhs.sqliteVersion {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ReplayRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ReplayRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}sql\0\u{2}\u{2}statements\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sql) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.statements) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.sql.isEmpty {
+      try visitor.visitSingularStringField(value: self.sql, fieldNumber: 2)
+    }
+    if !self.statements.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.statements, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ReplayRequest, rhs: Dqlite_ReplayRequest) -> Bool {
+    if lhs.sql != rhs.sql {return false}
+    if lhs.statements != rhs.statements {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ReplayedStatement: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ReplayedStatement"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}sql\0\u{1}parameters\0\u{3}is_query\0\u{3}wants_declared_types\0\u{3}time_ms\0\u{1}digest\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeSingularStringField(value: &self.sql) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.parameters) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.isQuery) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.wantsDeclaredTypes) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.timeMs) }()
+      case 7: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.sql.isEmpty {
+      try visitor.visitSingularStringField(value: self.sql, fieldNumber: 2)
+    }
+    if !self.parameters.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.parameters, fieldNumber: 3)
+    }
+    if self.isQuery != false {
+      try visitor.visitSingularBoolField(value: self.isQuery, fieldNumber: 4)
+    }
+    if self.wantsDeclaredTypes != false {
+      try visitor.visitSingularBoolField(value: self.wantsDeclaredTypes, fieldNumber: 5)
+    }
+    if self.timeMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeMs, fieldNumber: 6)
+    }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ReplayedStatement, rhs: Dqlite_ReplayedStatement) -> Bool {
+    if lhs.sql != rhs.sql {return false}
+    if lhs.parameters != rhs.parameters {return false}
+    if lhs.isQuery != rhs.isQuery {return false}
+    if lhs.wantsDeclaredTypes != rhs.wantsDeclaredTypes {return false}
+    if lhs.timeMs != rhs.timeMs {return false}
+    if lhs.digest != rhs.digest {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Dqlite_QuerySQLRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".QuerySQLRequest"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{1}sql\0\u{1}parameters\0")
@@ -2356,6 +2692,41 @@ nonisolated extension Dqlite_ListSessionsRequest: SwiftProtobuf.Message, SwiftPr
   }
 
   public static func ==(lhs: Dqlite_ListSessionsRequest, rhs: Dqlite_ListSessionsRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ListCostsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ListCostsRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}databases\0\u{3}recent_ms\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.databases) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.recentMs) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.databases != false {
+      try visitor.visitSingularBoolField(value: self.databases, fieldNumber: 1)
+    }
+    if self.recentMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.recentMs, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ListCostsRequest, rhs: Dqlite_ListCostsRequest) -> Bool {
+    if lhs.databases != rhs.databases {return false}
+    if lhs.recentMs != rhs.recentMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3181,9 +3552,167 @@ nonisolated extension Dqlite_ListSessionsResponse: SwiftProtobuf.Message, SwiftP
   }
 }
 
+nonisolated extension Dqlite_ListCostsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ListCostsResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}accounts\0\u{1}total\0\u{3}age_ms\0\u{1}number\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.accounts) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._total) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.ageMs) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.accounts.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.accounts, fieldNumber: 1)
+    }
+    try { if let v = self._total {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    if self.ageMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.ageMs, fieldNumber: 3)
+    }
+    if self.number != 0 {
+      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ListCostsResponse, rhs: Dqlite_ListCostsResponse) -> Bool {
+    if lhs.accounts != rhs.accounts {return false}
+    if lhs._total != rhs._total {return false}
+    if lhs.ageMs != rhs.ageMs {return false}
+    if lhs.number != rhs.number {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_CostAccount: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".CostAccount"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}number\0\u{1}text\0\u{1}costs\0\u{3}longest_database\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.text) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._costs) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.longestDatabase) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.key != 0 {
+      try visitor.visitSingularFixed64Field(value: self.key, fieldNumber: 1)
+    }
+    if self.number != 0 {
+      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 2)
+    }
+    if !self.text.isEmpty {
+      try visitor.visitSingularStringField(value: self.text, fieldNumber: 3)
+    }
+    try { if let v = self._costs {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    if !self.longestDatabase.isEmpty {
+      try visitor.visitSingularStringField(value: self.longestDatabase, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_CostAccount, rhs: Dqlite_CostAccount) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.number != rhs.number {return false}
+    if lhs.text != rhs.text {return false}
+    if lhs._costs != rhs._costs {return false}
+    if lhs.longestDatabase != rhs.longestDatabase {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_StatementCosts: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".StatementCosts"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}calls\0\u{3}time_nanoseconds\0\u{3}longest_nanoseconds\0\u{3}scanned_rows\0\u{3}written_pages\0\u{1}errors\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.calls) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.timeNanoseconds) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.longestNanoseconds) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.scannedRows) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.writtenPages) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.errors) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.calls != 0 {
+      try visitor.visitSingularUInt64Field(value: self.calls, fieldNumber: 1)
+    }
+    if self.timeNanoseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeNanoseconds, fieldNumber: 2)
+    }
+    if self.longestNanoseconds != 0 {
+      try visitor.visitSingularUInt64Field(value: self.longestNanoseconds, fieldNumber: 3)
+    }
+    if self.scannedRows != 0 {
+      try visitor.visitSingularUInt64Field(value: self.scannedRows, fieldNumber: 4)
+    }
+    if self.writtenPages != 0 {
+      try visitor.visitSingularUInt64Field(value: self.writtenPages, fieldNumber: 5)
+    }
+    if self.errors != 0 {
+      try visitor.visitSingularUInt64Field(value: self.errors, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_StatementCosts, rhs: Dqlite_StatementCosts) -> Bool {
+    if lhs.calls != rhs.calls {return false}
+    if lhs.timeNanoseconds != rhs.timeNanoseconds {return false}
+    if lhs.longestNanoseconds != rhs.longestNanoseconds {return false}
+    if lhs.scannedRows != rhs.scannedRows {return false}
+    if lhs.writtenPages != rhs.writtenPages {return false}
+    if lhs.errors != rhs.errors {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SessionReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}client_name\0\u{3}client_address\0\u{1}database\0\u{3}age_ms\0\u{1}statement\0\u{1}running\0\u{3}state_age_ms\0\u{3}in_transaction\0\u{3}holds_write_lock\0\u{3}awaits_write_lock\0\u{3}lock_age_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}client_name\0\u{3}client_address\0\u{1}database\0\u{3}age_ms\0\u{1}statement\0\u{1}running\0\u{3}state_age_ms\0\u{3}in_transaction\0\u{3}holds_write_lock\0\u{3}awaits_write_lock\0\u{3}lock_age_ms\0\u{3}transaction_age_ms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3203,6 +3732,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
       case 10: try { try decoder.decodeSingularBoolField(value: &self.holdsWriteLock) }()
       case 11: try { try decoder.decodeSingularBoolField(value: &self.awaitsWriteLock) }()
       case 12: try { try decoder.decodeSingularUInt64Field(value: &self.lockAgeMs) }()
+      case 13: try { try decoder.decodeSingularUInt64Field(value: &self.transactionAgeMs) }()
       default: break
       }
     }
@@ -3245,6 +3775,9 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
     if self.lockAgeMs != 0 {
       try visitor.visitSingularUInt64Field(value: self.lockAgeMs, fieldNumber: 12)
     }
+    if self.transactionAgeMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.transactionAgeMs, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3261,6 +3794,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.holdsWriteLock != rhs.holdsWriteLock {return false}
     if lhs.awaitsWriteLock != rhs.awaitsWriteLock {return false}
     if lhs.lockAgeMs != rhs.lockAgeMs {return false}
+    if lhs.transactionAgeMs != rhs.transactionAgeMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -475,6 +475,30 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .optimisticBatch(newValue)}
   }
 
+  public var listCosts: Dqlite_ListCostsRequest {
+    get {
+      if case .listCosts(let v)? = _storage._body {return v}
+      return Dqlite_ListCostsRequest()
+    }
+    set {_uniqueStorage()._body = .listCosts(newValue)}
+  }
+
+  public var beginTurn: Dqlite_BeginTurnRequest {
+    get {
+      if case .beginTurn(let v)? = _storage._body {return v}
+      return Dqlite_BeginTurnRequest()
+    }
+    set {_uniqueStorage()._body = .beginTurn(newValue)}
+  }
+
+  public var replay: Dqlite_ReplayRequest {
+    get {
+      if case .replay(let v)? = _storage._body {return v}
+      return Dqlite_ReplayRequest()
+    }
+    set {_uniqueStorage()._body = .replay(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -515,6 +539,9 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case listSessions(Dqlite_ListSessionsRequest)
     case endSession(Dqlite_EndSessionRequest)
     case optimisticBatch(Dqlite_OptimisticBatchRequest)
+    case listCosts(Dqlite_ListCostsRequest)
+    case beginTurn(Dqlite_BeginTurnRequest)
+    case replay(Dqlite_ReplayRequest)
 
   }
 
@@ -747,6 +774,22 @@ public nonisolated struct Dqlite_Response: @unchecked Sendable {
     set {_uniqueStorage()._body = .listSessions(newValue)}
   }
 
+  public var listCosts: Dqlite_ListCostsResponse {
+    get {
+      if case .listCosts(let v)? = _storage._body {return v}
+      return Dqlite_ListCostsResponse()
+    }
+    set {_uniqueStorage()._body = .listCosts(newValue)}
+  }
+
+  public var turn: Dqlite_TurnResponse {
+    get {
+      if case .turn(let v)? = _storage._body {return v}
+      return Dqlite_TurnResponse()
+    }
+    set {_uniqueStorage()._body = .turn(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -768,6 +811,8 @@ public nonisolated struct Dqlite_Response: @unchecked Sendable {
     case listDatabases(Dqlite_ListDatabasesResponse)
     case raiseVersion(Dqlite_RaiseVersionResponse)
     case listSessions(Dqlite_ListSessionsResponse)
+    case listCosts(Dqlite_ListCostsResponse)
+    case turn(Dqlite_TurnResponse)
 
   }
 
@@ -853,7 +898,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{4}p\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{4}m\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -1422,6 +1467,45 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .optimisticBatch(v)
           }
         }()
+        case 313: try {
+          var v: Dqlite_ListCostsRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listCosts(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listCosts(v)
+          }
+        }()
+        case 314: try {
+          var v: Dqlite_BeginTurnRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .beginTurn(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .beginTurn(v)
+          }
+        }()
+        case 315: try {
+          var v: Dqlite_ReplayRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .replay(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .replay(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1636,6 +1720,18 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .optimisticBatch(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 312)
       }()
+      case .listCosts?: try {
+        guard case .listCosts(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 313)
+      }()
+      case .beginTurn?: try {
+        guard case .beginTurn(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 314)
+      }()
+      case .replay?: try {
+        guard case .replay(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 315)
+      }()
       default: break
       }
       if _storage._sendsHeartbeats != false {
@@ -1823,7 +1919,7 @@ nonisolated extension Dqlite_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{c}T\u{4}\u{18}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{3}list_costs\0\u{1}turn\0\u{c}T\u{4}\u{18}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -2102,6 +2198,32 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
             _storage._body = .listSessions(v)
           }
         }()
+        case 305: try {
+          var v: Dqlite_ListCostsResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .listCosts(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .listCosts(v)
+          }
+        }()
+        case 306: try {
+          var v: Dqlite_TurnResponse?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .turn(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .turn(v)
+          }
+        }()
         default: break
         }
       }
@@ -2198,6 +2320,14 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case .listSessions?: try {
         guard case .listSessions(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 304)
+      }()
+      case .listCosts?: try {
+        guard case .listCosts(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 305)
+      }()
+      case .turn?: try {
+        guard case .turn(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 306)
       }()
       case nil: break
       }

@@ -135,4 +135,12 @@ public let allMessages: [any WireMessage.Type] = [
     CheckedRead.self,
     LeaderSetting.self,
     MoveRecord.self,
+    BeginTurnRequest.self,
+    TurnResponse.self,
+    ReplayRequest.self,
+    ReplayedStatement.self,
+    ListCostsRequest.self,
+    ListCostsResponse.self,
+    CostAccount.self,
+    StatementCosts.self,
 ]
