@@ -57,7 +57,7 @@ import Testing
 
     @Test func longestCallOfRecentSecondsMatchesAList() throws {
         // The calls get shorter for longer than an account remembers them, and then vary.
-        let calls = (0..<200).map { Int64($0 < 100 ? 5000 - $0 : 1 + $0 * 7919 % 1000) }
+        let calls = (Int64(0)..<200).map { (n: Int64) -> Int64 in n < 100 ? 5000 - n : 1 + n * 7919 % 1000 }
         for (second, duration) in calls.enumerated() {
             let now = Int64(second) * 2 * Self.second
             self.add(StatementCosts(nanoseconds: duration), to: "s", in: "db \(duration)", at: now)

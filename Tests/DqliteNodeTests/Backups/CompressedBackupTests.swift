@@ -45,7 +45,7 @@ struct CompressedBackupTests {
                 try await cluster.waitForBackup()
                 #expect(try await self.formats(in: site) == [1])
 
-                try await client.withConnection { try await $0.raiseClusterVersion() }
+                _ = try await client.withConnection { try await $0.raiseClusterVersion() }
                 let old: [String] = try await site.objects()
                 try await client.write(4...6)
                 try await cluster.waitForBackup()
