@@ -7,7 +7,8 @@ import Testing
 @Suite struct TurnQueueTests {
     private final class Socket {}
 
-    private let (own, other) = (Socket(), Socket())
+    private let own = Socket()
+    private let other = Socket()
     private let start = Instant(.zero)
 
     /// Session 0 holds the lock. The others wait with these sockets, and use their numbers as tickets if they have one.
@@ -31,6 +32,13 @@ import Testing
         #expect(queue.beginTurn(of: 2, on: ObjectIdentifier(self.own), now: self.start) == nil)
         queue.endTurn(of: 2)
         #expect(self.order(queue) == [1, 3, 4, 5, 6])
+    }
+
+    @Test func nextStatementOfAScriptWaitsForTheEndOfATurn() {
+        var queue = self.queue([(other, false), (own, true), (own, true)])
+        _ = queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)
+        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
+        #expect(self.order(queue) == [2, 3, 9, 1])
     }
 
     @Test func nobodyPassesOthersInAnOverload() {

@@ -38,12 +38,18 @@ package final class LockTurns: Sendable {
 
     /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not pay.
     ///
+    /// - Parameter attempts: Only one attempt of a call takes a turn, because the copy may be the cause of its failure.
     /// - Returns: `true` if it will.
-    func adopt(_ session: DqliteConnection, until deadline: NIODeadline) -> Bool {
+    func adopt(_ session: DqliteConnection, _ attempts: inout Attempts) -> Bool {
         let now: NIODeadline = session.link.now
-        guard session.opened.has(.turns), deadline - now >= TurnTransaction.shortestTimeout * 2,
+        guard !attempts.hasTakenTurn else {
+            self.state.withLock { $0.balance.noteSecondRun(now: now) }
+            return false
+        }
+        guard session.opened.has(.turns), attempts.deadline - now >= TurnTransaction.shortestTimeout * 2,
             self.state.withLock({ $0.ignoresBalance || $0.balance.pays(now: now) })
         else { return false }
+        attempts.hasTakenTurn = true
         self.replica.expectTurn(on: session.link.eventLoop)
         let transaction: TurnTransaction = TurnTransaction(on: session, in: self)
         session.turn.withLock { $0 = transaction }

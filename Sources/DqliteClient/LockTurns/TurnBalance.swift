@@ -24,6 +24,10 @@ struct TurnBalance {
         self.roundTrip = self.roundTrip.map { .nanoseconds(($0 * 7 + roundTrip).nanoseconds / 8) } ?? roundTrip
     }
 
+    /// Records that a closure of a turn has to run again. If its replica differs from the leader, for example in its
+    /// time zone, the next ones would too.
+    mutating func noteSecondRun(now: NIODeadline) { self.pauseEnd = max(self.pauseEnd, now + Self.pauses.lowerBound) }
+
     /// Records a turn that has ended.
     ///
     /// - Parameters:

@@ -55,7 +55,9 @@ final class TurnTransaction: @unchecked Sendable {
 
     init(on session: DqliteConnection, in turns: LockTurns) {
         (self.turns, self.link, self.database) = (turns, session.link, session.database)
-        self.requester = session.requester(inTransaction: true)
+        var requester: Requester = session.requester(inTransaction: true)
+        requester.acceptsEarlyResponses = true
+        self.requester = requester
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {

@@ -51,8 +51,6 @@ extension DqliteClient {
             var attempts = try self.begin(options, onlyReads: kind != .write)
             let number = kind == .write ? self.readers.writes.begin() : nil
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
-            var mayTakeTurn: Bool =
-                kind == .write && mode == .immediate && options.sharesCommits && retry == .ifNotCommitted
             end = try await self.retryInSession(&attempts, for: mode == .deferred ? .deferredSession : .lockingSession)
             { (session, attempts) async throws -> Value? in
                 // On a full disk, each refused write rolls back all transactions, but it leaves a held snapshot open.
@@ -62,12 +60,11 @@ extension DqliteClient {
                     let end = try? await session.connection.readSnapshot(current, options, file, line, body)
                     return try end?.get()
                 }
-                // Only the first run takes a turn, because the copy may have been the reason for its failure.
+                let isWrite: Bool = mode == .immediate && options.sharesCommits && retry == .ifNotCommitted
                 let writesHere: Bool =
-                    session.connection.link.isLocal
-                    ? kind == .write
-                    : exchange(&mayTakeTurn, with: false)
-                        && self.lockTurns?.adopt(session.connection, until: attempts.deadline) == true
+                    kind == .write
+                    && (session.connection.link.isLocal
+                        || isWrite && self.lockTurns?.adopt(session.connection, &attempts) == true)
                 return try await preferring(writesHere ? self.dialer.writerExecutor : nil) {
                     try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
                 }

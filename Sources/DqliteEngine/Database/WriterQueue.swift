@@ -70,7 +70,7 @@ struct WriterQueue {
         if earlierTurns.isMultiple(of: Self.turnsInARow) {
             self.waiters.append(waiter)
         } else {
-            self.waiters.prepend(waiter)
+            self.insertAfterTurn(waiter)
         }
         return .waits(self.lastTicket)
     }

@@ -40,6 +40,8 @@ extension StatementRunner {
                 }
                 switch try self.findStatement(at: thread) {
                 case .found: execution.stage = .writeLock
+                // This response would skip `prepareCopy`.
+                case .none where self.isOnCopy: throw Self.notOnCopy
                 case .none: return .finished(.result(self.result))
                 case .needsPool: return .moves(.pool(execution.firstSlice))
                 }

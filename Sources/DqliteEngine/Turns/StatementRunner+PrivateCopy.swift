@@ -16,7 +16,7 @@ extension StatementRunner {
         .changesStatistics,
     ]
 
-    private static var notOnCopy: EngineError {
+    static var notOnCopy: EngineError {
         EngineError(code: FailureCode.notAuthorized, message: "only the leader can run this statement")
     }
 
@@ -32,6 +32,11 @@ extension StatementRunner {
             .overlay, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag, limits: limits,
             isPrivate: true)
         connection.progress.maximumCacheSize = Self.maximumCopySize
+        // SQLite does not fail if an index lacks its collation. It plans without that index, and remembers this.
+        sqlite3_collation_needed(connection.handle, Unmanaged.passUnretained(authorizer).toOpaque()) {
+            context, _, _, _ in
+            Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue().hasAllowedState = true
+        }
         // The authorizer does not report the functions in the default of a column.
         for (name, arguments): (String, Int32) in [("random", 0), ("randomblob", 1)] {
             let result: Int32 = sqlite3_create_function_v2(
@@ -49,7 +54,9 @@ extension StatementRunner {
     func prepareCopy(for statement: Statement, on connection: Connection) throws(EngineError) {
         let execution: Execution = self.running
         guard case .onCopy(let boundary, _) = execution.context.turn else { return }
-        guard statement.traits.isDisjoint(with: Self.needsLeader), !connection.progress.exceedsCacheSize else {
+        guard statement.traits.isDisjoint(with: Self.needsLeader), !connection.authorizer.hasAllowedState,
+            !connection.progress.exceedsCacheSize
+        else {
             throw Self.notOnCopy
         }
         guard boundary != .none, execution.isAtFirstStatement, !execution.run.wasCompiledAgain else { return }

@@ -39,6 +39,13 @@ extension WriterQueue {
         return (turn.compactMap(\.origin.ticket), now - holder.since)
     }
 
+    /// Puts a waiter at the front, but not into the middle of a turn, whose transactions may have run on their replica.
+    mutating func insertAfterTurn(_ waiter: Waiter) {
+        var turn: [Waiter] = []
+        while self.waiters.first?.isInTurn == true, let first = self.waiters.popFirst() { turn.append(first) }
+        for waiter in [waiter] + turn.reversed() { self.waiters.prepend(waiter) }
+    }
+
     /// Returns the rest of the holder's turn to their places, because they have not run on their replica.
     mutating func endTurn(of owner: Owner) {
         guard self.holder?.owner == owner, self.waiters.first?.isInTurn == true else { return }

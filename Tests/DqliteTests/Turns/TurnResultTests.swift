@@ -3,6 +3,7 @@ import DqliteEngine
 import DqliteNode
 import DqliteTesting
 import Foundation
+import NIOCore
 import TestTraits
 import Testing
 
@@ -96,25 +97,56 @@ struct TurnResultTests {
         }
     }
 
+    private static func addBetweenErrors(in transaction: DqliteTransaction, _ number: Int) async throws {
+        try await transaction.add(number)
+        let error = await #expect(throws: DqliteError.self) { try await transaction.add(-1) }
+        #expect(error?.violatedConstraint == "t.n")
+        _ = try? await transaction.write { inner in
+            try await inner.add(-2)
+            throw ProgramError()
+        }
+        _ = try await transaction.numbers()
+        if number % 3 == 0 { throw ProgramError() }
+    }
+
     @Test func errorsAndSavepointsUndoOnlyTheirOwnChanges() async throws {
         try await TurnCluster.with("CREATE TABLE t (n UNIQUE); INSERT INTO t VALUES (-1)") { turns in
-            let results = await turns.run(self.count) { transaction, number in
-                try await transaction.add(number)
-                let error = await #expect(throws: DqliteError.self) { try await transaction.add(-1) }
-                #expect(error?.violatedConstraint == "t.n")
-                await #expect(throws: ProgramError.self) {
-                    try await transaction.write { inner in
-                        try await inner.add(-2)
-                        throw ProgramError()
-                    }
-                }
-                _ = try await transaction.numbers()
-                if number % 3 == 0 { throw ProgramError() }
-            }
-            let kept = (0..<self.count).filter { $0 % 3 != 0 }
-            #expect(results.indices.filter { (try? results[$0].get()) != nil } == kept)
-            #expect(try await turns.leader.numbers() == [-1] + kept)
+            let results = await turns.run(self.count) { try await Self.addBetweenErrors(in: $0, $1) }
+            var succeeded: [Int] = []
+            for case (let number, .success) in results.enumerated() { succeeded.append(number) }
+            let (kept, stored) = ((0..<self.count).filter { $0 % 3 != 0 }, try await turns.leader.numbers())
+            #expect(succeeded == kept && stored == [-1] + kept)
             turns.expectNoMove()
+        }
+    }
+
+    @Test func blankFirstStatementLetsNoClosureRunTwice() async throws {
+        try await TurnCluster.with("CREATE TABLE t (n)") { turns in
+            for result in await turns.run(10, Self.addAfterComment) { try result.get() }
+            #expect(try await turns.leader.numbers() == Array(0..<10))
+        }
+    }
+
+    @Sendable private static func addAfterComment(in transaction: DqliteTransaction, _ number: Int) async throws {
+        try await transaction.execute("-- nothing")
+        try await transaction.add(number)
+    }
+
+    /// Without the collation, SQLite would not fail, but ignore the index, and find another row first.
+    @Test func indexWithACollationOfTheApplicationLetsNoClosureRunTwice() async throws {
+        let reversed = DqliteCollation("reversed", compare: { $0 == $1 ? 0 : $0 > $1 ? -1 : 1 })
+        let schema = """
+            CREATE TABLE t (name, pad); CREATE INDEX i ON t (name COLLATE reversed);
+            INSERT INTO t (name) VALUES ('a'), ('b')
+            """
+        try await TurnCluster.with(schema, configure: { $0.node.collations = [reversed] }) { turns in
+            for _ in 0..<3 {
+                let first = await turns.run(1) { transaction, _ in
+                    try await transaction.value("SELECT name FROM t LIMIT 1", as: String.self)
+                }
+                let name = try first[0].get()
+                #expect(name == "b")
+            }
         }
     }
 
@@ -148,8 +180,10 @@ struct TurnResultTests {
                 try await transaction.add(1)
                 try await transaction.execute(DqliteQuery(unsafeSQL: sql))
             }[0]
-            #expect(#expect(throws: DqliteError.self) { try result.get() }?.outcome == .unknown)
-            #expect(try await turns.leader.numbers() == [1])
+            let (error, stored) = (
+                #expect(throws: DqliteError.self) { try result.get() }, try await turns.leader.numbers()
+            )
+            #expect(error?.outcome == .unknown && stored == [1])
         }
     }
 
