@@ -1,10 +1,11 @@
 import DqliteRaft
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// The order of the queue for the write lock during a turn (rule 86).
-@Suite struct TurnQueueTests {
+@Suite(.exclusive) struct TurnQueueTests {
     private final class Socket {}
 
     private let own = Socket()
@@ -39,6 +40,10 @@ import Testing
         _ = queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)
         _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
         #expect(self.order(queue) == [2, 3, 9, 1])
+        // If it is there first, no turn passes it.
+        queue = self.queue([(own, true)])
+        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
+        #expect(queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)?.tickets == [])
     }
 
     @Test func nobodyPassesOthersInAnOverload() {

@@ -27,6 +27,8 @@ extension WriterQueue {
             // A closure may wait for an earlier write of its own process, so it must not pass one.
             let isOwn: Bool = waiter.origin.connection == connection
             if isOwn, waiter.origin.ticket == nil || turn.count == Self.maximumTurnLength { isOpen = false }
+            // A script that has begun would be left half done if it timed out.
+            if waiter.place == nil { isOpen = false }
             guard isOwn, isOpen else {
                 others.append(waiter)
                 continue

@@ -19,7 +19,10 @@ import Testing
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
         (response.servesLocalReads, response.features) = (
             true,
-            [.sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads]
+            [
+                .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+                .turns,
+            ]
         )
         return .database(response)
     }

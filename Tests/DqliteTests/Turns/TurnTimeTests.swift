@@ -71,7 +71,8 @@ struct TurnTimeTests {
     @Test func closureCanWaitForAnEarlierWrite() async throws {
         try await TurnCluster.with(Self.schema, roundTrip: .milliseconds(10)) { turns in
             let follower = turns.follower
-            let tasks = try await turns.leader.write { _ in
+            let tasks = try await turns.leader.write { holder in
+                _ = try await holder.numbers()
                 // Only the one in the middle takes no turn.
                 var tasks: [Task<Void, any Error>] = []
                 for number in 0..<5 {
@@ -118,7 +119,8 @@ struct TurnTimeTests {
     @Test func statementKeepsItsTimeoutWhileItWaitsForTheLock() async throws {
         try await TurnCluster.with(Self.schema) { turns in
             let (follower, failures) = (turns.follower, AsyncStream.makeStream(of: DqliteError?.self))
-            let write = try await turns.leader.write { _ in
+            let write = try await turns.leader.write { holder in
+                _ = try await holder.numbers()
                 let write = Task.detached {
                     try await follower.write { transaction in
                         let options = DqliteCallOptions(timeout: .milliseconds(50))
