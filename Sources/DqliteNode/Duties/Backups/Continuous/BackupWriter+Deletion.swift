@@ -15,6 +15,8 @@ extension BackupWriter {
         let (interval, period) = (self.settings.interval, min(self.keeper.settings.retention / 4, .seconds(3600)))
         var seen: (round: History.Round?, since: ContinuousClock.Instant) = (nil, .now)
         var (lastDeletion, pause) = (ContinuousClock.now, Duration.zero)
+        // The rest must not wait for the next round, which can take hours in an idle cluster.
+        var hasMore: Bool = false
         var (nextReview, nextSweep) = (ContinuousClock.now + interval * 6, ContinuousClock.now)
         var sample: (round: History.Round?, time: ContinuousClock.Instant) = (nil, .now)
         while true {
@@ -25,7 +27,7 @@ extension BackupWriter {
             guard self.isLeader else { continue }
             let errors = self.keeper.status.current.errors
             let isStuck = errors[.rounds] != nil || errors[.bases] != nil
-            var deletes = isStuck || errors[.deletion] != nil || isNew && round?.term == self.term.rawValue
+            var deletes = hasMore || isStuck || errors[.deletion] != nil || isNew && round?.term == self.term.rawValue
             #if PlantedDefects
                 if PlantedDefect.current == .deletesOnlyAfterWrites, !isNew { deletes = false }
             #endif
@@ -62,7 +64,7 @@ extension BackupWriter {
                     in: history, before: newest, idle: newest.round == round ? .now - seen.since : .zero, sweeps: sweeps
                 )
                 if sweeps, isDone { nextSweep = .now + period }
-                (lastDeletion, pause) = (.now, isDone ? period : .zero)
+                (lastDeletion, pause, hasMore) = (.now, isDone ? period : .zero, !isDone)
                 self.keeper.note(nil, in: .deletion)
             } catch {
                 // An error must not stay in the report for an hour after its cause has gone.
