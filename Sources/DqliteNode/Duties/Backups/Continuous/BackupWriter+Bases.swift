@@ -89,7 +89,7 @@ extension BackupWriter {
             if first == 1 { (content.link.index, end) = (part.index.rawValue, part.pageCount) }
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
             let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
-            let (bytes, sizes) = try await blocking { [zlib = self.zlib, records = part.records] in
+            let (bytes, sizes) = try await blocking { [zlib = self.zlib?.thorough, records = part.records] in
                 PageBlock.pack(records, sizes: records.isEmpty ? [] : [records.count], zlib)
             }
             content.blockSizes += sizes

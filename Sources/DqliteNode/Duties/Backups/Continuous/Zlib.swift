@@ -24,9 +24,9 @@ struct Zlib: Sendable {
     /// `Z_OK` and `Z_MEM_ERROR`.
     private static let success: CInt = 0
     private static let outOfMemory: CInt = -4
-    /// `Z_BEST_SPEED`. The default level needs three times as long for pages, and saves only another tenth.
-    private static let level: CInt = 1
 
+    /// `Z_BEST_SPEED`, because rounds must keep up with the writes.
+    private var level: CInt = 1
     private let compress: Compress
     private let uncompress: Uncompress
 
@@ -39,10 +39,17 @@ struct Zlib: Sendable {
         self.uncompress = unsafeBitCast(uncompress, to: Uncompress.self)
     }
 
+    /// The same library for data that is rarely written. It needs half as much time again, and saves another tenth.
+    var thorough: Zlib {
+        var zlib: Zlib = self
+        zlib.level = 4
+        return zlib
+    }
+
     /// Returns `nil` unless the result is shorter.
     func compressed(_ bytes: ArraySlice<UInt8>) -> [UInt8]? {
         let (status, result) = Self.transform(bytes, capacity: bytes.count) {
-            self.compress($0, $1, $2, $3, Self.level)
+            self.compress($0, $1, $2, $3, self.level)
         }
         return status == Self.success && result.count < bytes.count ? result : nil
     }
