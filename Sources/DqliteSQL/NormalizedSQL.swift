@@ -14,6 +14,8 @@ package struct NormalizedSQL {
         case definition
         /// The same is true for the argument of a PRAGMA.
         case pragma
+        /// The file of VACUUM INTO is an expression.
+        case vacuum
         /// Some libraries make up a name for each savepoint.
         case savepoint
     }
@@ -111,7 +113,8 @@ package struct NormalizedSQL {
             if isAny("CREATE", "ALTER", "DROP") { self.part = .definition }
             if isAny("SAVEPOINT", "RELEASE", "ROLLBACK") { self.part = .savepoint }
             if word.isWord("PRAGMA", in: self.sql) { self.part = .pragma }
-        } else if self.part == .ordinary, word.isWord("INTO", in: self.sql), !self.follows("VACUUM") {
+            if word.isWord("VACUUM", in: self.sql) { self.part = .vacuum }
+        } else if self.part == .ordinary, word.isWord("INTO", in: self.sql) {
             self.part = .target
         } else if self.part == .target, isAny("VALUES", "SELECT", "WITH") || word.isWord("DEFAULT", in: self.sql) {
             self.part = .ordinary
@@ -120,6 +123,7 @@ package struct NormalizedSQL {
 
     private func beginsBody(_ token: SQLToken) -> Bool {
         switch self.part {
+        case .vacuum: token.isWord("INTO", in: self.sql)
         case .pragma: token.kind == .symbol && !token.isSymbol(".", in: self.sql)
         case .definition:
             token.isSymbol("(", in: self.sql)

@@ -63,6 +63,7 @@ import Testing
             ),
             ([#"UPDATE "t" SET "order" = "secret" WHERE 0"#], #"UPDATE "t" SET "order" = ? WHERE ?"#),
             (["CREATE TABLE u (a DEFAULT secret)"], "CREATE TABLE u …"),
+            ([#"VACUUM main INTO "secret""#], "VACUUM main …"),
             (["ALTER TABLE u ADD b DEFAULT secret"], "ALTER TABLE u ADD b …"),
             (
                 ["CREATE TRIGGER r DELETE ON u BEGIN SELECT RAISE(ABORT, secret); END"],
