@@ -97,6 +97,8 @@ struct UndoProcedureTests {
                 let old = try await site.objects()
                 let verdict = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --check"))
                 #expect(verdict.hasPrefix("The backup is intact"))
+                let newest = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --check-newest"))
+                #expect(newest.hasPrefix("The newest restore point is intact"))
                 let moments = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --moments"))
                 let last = try #require(moments.split(separator: "\n").last).split(separator: " ")
                 let numbered = printed("dqlite restore --from s3://bucket/prefix --moment 4711 bookmarks out.db")
