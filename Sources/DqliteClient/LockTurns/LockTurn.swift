@@ -22,7 +22,8 @@ final class LockTurn: @unchecked Sendable {
     private var copy: (any PrivateCopy)?
     private var timer: Scheduled<Void>?
     private var isOver: Bool = false
-    private var statements: Int = 0
+    /// One for each statement on the copy. Without a turn, the first one of a transaction travels with its BEGIN.
+    private var savedTrips: Int = 0
     private var cost: TimeAmount
     /// Since when the turn has waited for the copy, or `nil` if it does not.
     private var busySince: NIODeadline?
@@ -72,7 +73,7 @@ final class LockTurn: @unchecked Sendable {
                 self.turns.change { state in
                     guard !self.isOver else { return }
                     self.stopWaiting()
-                    if response != nil { self.statements += 1 }
+                    if response != nil { self.savedTrips += 1 }
                     completion(statement, response, &state)
                 }
             }
@@ -89,6 +90,7 @@ final class LockTurn: @unchecked Sendable {
     private func beginNext(_ state: inout LockTurns.State) {
         guard case let next?? = self.waiting.first, next.canBegin else { return self.end(&state) }
         self.current = self.waiting.removeFirst()
+        self.savedTrips -= 1
         next.begin(in: self, &state)
     }
 
@@ -96,7 +98,7 @@ final class LockTurn: @unchecked Sendable {
     func end(_ state: inout LockTurns.State) {
         guard !exchange(&self.isOver, with: true) else { return }
         self.stopWaiting()
-        state.balance.note(statements: self.statements, cost: self.cost, now: self.eventLoop.now)
+        state.balance.note(savedTrips: self.savedTrips, cost: self.cost, now: self.eventLoop.now)
         for case let transaction? in [self.current.take()] + exchange(&self.waiting, with: []) {
             transaction.move(&state)
         }

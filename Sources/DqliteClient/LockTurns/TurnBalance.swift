@@ -2,8 +2,8 @@ import NIOCore
 
 /// Decides whether turns pay. They save round trips, but wait for a commit, and run each statement twice.
 ///
-/// They do not pay with slow disks on a fast network, on a replica that lags, or for single statements on an idle
-/// follower. A wrong decision only costs time.
+/// They do not pay with slow disks on a fast network, on a replica that lags, or for single statements. A wrong
+/// decision only costs time.
 struct TurnBalance {
     /// The number of turns that are judged together.
     private static let sample: Int = 8
@@ -31,12 +31,11 @@ struct TurnBalance {
     /// Records a turn that has ended.
     ///
     /// - Parameters:
-    ///   - statements: The number of statements that have run on the copy.
+    ///   - savedTrips: The number of round trips that its transactions would have needed besides.
     ///   - cost: How long the turn has waited for earlier commits and for the copy.
-    mutating func note(statements: Int, cost: TimeAmount, now: NIODeadline) {
-        // Without a turn, each statement holds the lock for a round trip. A turn holds it for one.
+    mutating func note(savedTrips: Int, cost: TimeAmount, now: NIODeadline) {
         (self.turns, self.savedTrips, self.cost) = (
-            self.turns + 1, self.savedTrips + Int64(statements - 1), self.cost + cost
+            self.turns + 1, self.savedTrips + Int64(savedTrips), self.cost + cost
         )
         guard let roundTrip else { return }
         let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
