@@ -68,6 +68,7 @@ final class LocalTransport: LinkTransport {
 
     var eventLoop: any EventLoop { self.caller.eventLoop }
     var isLocal: Bool { true }
+    var mayRespondAtOnce: Bool { !WriterThreads.isCurrent }
     var isActive: Bool { self.state.withLock { $0.closeReason == nil } }
     var closeFuture: EventLoopFuture<Void> { self.closePromise.futureResult }
     var appliedIndex: UInt64 { self.caller.appliedIndex }

@@ -1,3 +1,4 @@
+internal import Dispatch
 internal import Synchronization
 
 #if canImport(Glibc)
@@ -21,7 +22,7 @@ package final class WriterThreads: TaskExecutor {
     private let running: Atomic<Int> = Atomic(0)
 
     private init() {
-        self.limit = 2 * max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+        self.limit = max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
         self.pool = WorkerPool(maximumThreads: self.limit, maximumWaiting: self.limit, idleLimit: .seconds(10))
         // Without a first thread, a job could wait forever.
         if !self.pool.start() { self.pool.stop() }
@@ -41,8 +42,12 @@ package final class WriterThreads: TaskExecutor {
             return
         }
         self.running.subtract(1, ordering: .relaxed)
-        globalConcurrentExecutor.enqueue(job)
+        // On Swift's own executor, the task would return here after each call of an asynchronous function.
+        DispatchQueue.global().async { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
+
+    /// Whether the caller runs on one of these threads.
+    package static var isCurrent: Bool { Run.current != nil }
 
     /// Sends a request for which the current task is about to wait. On these threads, that happens after the task has
     /// suspended, so that the thread is free for the statement.
