@@ -40,6 +40,8 @@ import Testing
         _ = queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)
         _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
         #expect(self.order(queue) == [2, 3, 9, 1])
+        queue.endTurn(of: 0)
+        #expect(self.order(queue) == [9, 1, 2, 3])
         // If it is there first, no turn passes it.
         queue = self.queue([(own, true)])
         _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)

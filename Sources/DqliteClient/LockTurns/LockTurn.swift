@@ -16,7 +16,7 @@ final class LockTurn: @unchecked Sendable {
     private let eventLoop: any EventLoop
     private let start: NIODeadline
     private let response: TurnResponse
-    /// The transactions that have not begun. A missing one has stopped waiting.
+    /// The transactions that have not begun. A missing one has stopped waiting, or belongs to another turn.
     private var waiting: ArraySlice<TurnTransaction?>
     private var current: TurnTransaction?
     private var copy: (any PrivateCopy)?
@@ -30,14 +30,14 @@ final class LockTurn: @unchecked Sendable {
 
     /// Begins the turn that the leader has granted to a transaction.
     static func begin(_ response: TurnResponse, of first: TurnTransaction, _ state: inout LockTurns.State) {
-        let turn: LockTurn = LockTurn(response, of: first, state)
+        let turn: LockTurn = LockTurn(response, of: first, &state)
         turn.timer = turn.eventLoop.scheduleTask(in: Self.timeLimit) { turn.turns.change { turn.end(&$0) } }
         state.afterwards { turn.openCopy(of: first.database) }
     }
 
-    private init(_ response: TurnResponse, of first: TurnTransaction, _ state: LockTurns.State) {
+    private init(_ response: TurnResponse, of first: TurnTransaction, _ state: inout LockTurns.State) {
         (self.turns, self.eventLoop, self.response) = (first.turns, first.link.eventLoop, response)
-        self.waiting = ([first] + response.tickets.map { state.waiting[$0] })[...]
+        self.waiting = ([first] + response.tickets.map { state.waiting.removeValue(forKey: $0) })[...]
         self.start = first.link.now
         self.busySince = self.start
         self.cost = .microseconds(Int64(min(response.waitMicroseconds, 60_000_000)))

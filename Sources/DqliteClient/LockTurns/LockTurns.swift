@@ -15,7 +15,7 @@ package final class LockTurns: Sendable {
     }
 
     struct State {
-        /// The transactions that wait for the lock, by their tickets.
+        /// The transactions that wait for the lock and belong to no turn, by their tickets.
         var waiting: [UInt64: TurnTransaction] = [:]
         var balance: TurnBalance = TurnBalance()
         var counts: Counts = Counts()

@@ -112,7 +112,10 @@ final class TurnTransaction: @unchecked Sendable {
         }
         self.hasLock = true
         if case .onLeader = self.phase { self.respondToBegin(&state) }
-        if response.index != 0 { return LockTurn.begin(response, of: self, &state) }
+        // A leader that loses its uncommitted writes forgets its turns, so it may grant one to a member of another.
+        if response.index != 0, state.waiting.removeValue(forKey: self.ticket) != nil {
+            return LockTurn.begin(response, of: self, &state)
+        }
         // The turn to which the leader has assigned it has not reached it.
         if case .waiting = self.phase { self.move(&state) }
     }
@@ -130,7 +133,7 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     func begin(in turn: LockTurn, _ state: inout LockTurns.State) {
-        (self.phase, state.waiting[self.ticket]) = (.onCopy(turn), nil)
+        self.phase = .onCopy(turn)
         self.respondToBegin(&state)
         self.runNext(&state)
     }

@@ -32,7 +32,8 @@ struct Replay: Sendable {
         var context: RequestContext = ResponseRecorder.context(
             as: .replayed(time: step.time), wantsDeclaredTypes: step.wantsDeclaredTypes)
         (context.timeout, context.writeDenial) = (self.context.timeout, self.context.writeDenial)
-        let recorder: ResponseRecorder = ResponseRecorder(interrupt: { self.session.interrupt() }) { response in
+        let interrupt: @Sendable () -> Void = { self.session.interrupt() }
+        let recorder: ResponseRecorder = ResponseRecorder(interrupt: interrupt) { response in
             guard self.matches(response, step) else { return self.finish(as: .refuted) }
             self.run(from: step.range.upperBound)
         }

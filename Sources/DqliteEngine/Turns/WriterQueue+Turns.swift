@@ -48,11 +48,13 @@ extension WriterQueue {
         for waiter in [waiter] + turn.reversed() { self.waiters.prepend(waiter) }
     }
 
-    /// Returns the rest of the holder's turn to their places, because they have not run on their replica.
+    /// Returns the rest of the holder's turn to their places, because they have not run on their replica. Scripts that
+    /// have begun come first.
     mutating func endTurn(of owner: Owner) {
         guard self.holder?.owner == owner, self.waiters.first?.isInTurn == true else { return }
         var all: [Waiter] = []
         while let waiter = self.waiters.popFirst() { all.append(waiter) }
-        for waiter in all.sorted(by: { $0.ticket < $1.ticket }) { self.waiters.append(waiter) }
+        let (scripts, others): ([Waiter], [Waiter]) = (all.filter { $0.place == nil }, all.filter { $0.place != nil })
+        for waiter in scripts + others.sorted(by: { $0.ticket < $1.ticket }) { self.waiters.append(waiter) }
     }
 }

@@ -139,7 +139,8 @@ struct TurnResultTests {
             CREATE TABLE t (name, pad); CREATE INDEX i ON t (name COLLATE reversed);
             INSERT INTO t (name) VALUES ('a'), ('b')
             """
-        try await TurnCluster.with(schema, configure: { $0.node.collations = [reversed] }) { turns in
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = { $0.node.collations = [reversed] }
+        try await TurnCluster.with(schema, configure: configure) { turns in
             for _ in 0..<3 {
                 let first = await turns.run(1) { transaction, _ in
                     try await transaction.value("SELECT name FROM t LIMIT 1", as: String.self)
@@ -161,7 +162,8 @@ struct TurnResultTests {
             ("\(many) INSERT INTO wide SELECT zeroblob(2000) FROM s", 0),
         ]
         let schema = "CREATE TABLE t (n); CREATE TABLE wide (a)"
-        try await TurnCluster.with(schema, configure: { $0.node.functions = [double] }) { turns in
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = { $0.node.functions = [double] }
+        try await TurnCluster.with(schema, configure: configure) { turns in
             for (number, (sql, rows)) in cases.enumerated() {
                 try await turns.run(1) { transaction, _ in
                     try await transaction.add(number)

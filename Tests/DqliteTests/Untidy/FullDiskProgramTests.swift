@@ -2,6 +2,7 @@ import Dqlite
 import DqliteFiles
 import DqliteTesting
 import Foundation
+import NIOCore
 import Synchronization
 import TestSupport
 import TestTraits
@@ -42,6 +43,30 @@ struct FullDiskProgramTests {
         let engine = try #require(database.node.member.withLock { $0?.engines.engine })
         for open in engine.state.withLock({ $0.databases.values.map(\.database) }) {
             _ = open.doomOverlay(.noSpace("no space left for the log"))
+        }
+    }
+
+    /// The leader then forgets the turn, and grants another one to transactions that are still in the first (rule 86).
+    @Test func refusedWriteDuringATurnLosesAndRepeatsNoOther() async throws {
+        try await TurnCluster.with("CREATE TABLE t (n)", roundTrip: .milliseconds(2)) { turns in
+            let (steps, committed) = (TurnCluster.Counter(), Mutex<[Int]>([]))
+            try await inTasks(8) { task in
+                for number in stride(from: task, to: 64, by: 8) {
+                    do {
+                        try await turns.follower.write { transaction in
+                            try await transaction.add(number)
+                            if steps.next() % 11 == 3 { try self.refuseWrite(in: turns.leader) }
+                            for _ in 0..<3 { #expect(try await transaction.numbers().contains(number)) }
+                        }
+                        committed.withLock { $0.append(number) }
+                    } catch let error as DqliteError {
+                        #expect(error.outcome == .notCommitted)
+                    }
+                }
+            }
+            let expected = committed.withLock { $0.sorted() }
+            #expect(try await turns.leader.numbers() == expected)
+            #expect(expected.count >= 32 && turns.counts.replayed > 0)
         }
     }
 
