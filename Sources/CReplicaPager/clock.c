@@ -6,7 +6,9 @@
 
 static _Thread_local int64_t fixed_time;
 
-void rp_fix_time(int64_t milliseconds) { fixed_time = milliseconds; }
+void rp_fix_time(int64_t milliseconds) {
+    fixed_time = milliseconds;
+}
 
 int64_t rp_system_time(void) {
     sqlite3_vfs *real = sqlite3_vfs_find(NULL);

@@ -17,7 +17,8 @@ package protocol OwnReplica: Sendable {
 
 /// A copy of a database whose changes nothing else can see. It runs one statement at a time.
 package protocol PrivateCopy: Sendable {
-    /// Runs a statement, and passes on its response, or `nil` if only the leader can run it. The copy is of no use then.
+    /// Runs a statement, and passes on its response, or `nil` if only the leader can run it. The copy is then
+    /// of no further use.
     func run(_ statement: ReplayedStatement, completion: @escaping @Sendable (CopyResponse?) -> Void)
     /// Makes the next statement begin a new transaction.
     func endTransaction(keepingChanges: Bool)
