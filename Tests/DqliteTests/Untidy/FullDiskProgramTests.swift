@@ -49,7 +49,8 @@ struct FullDiskProgramTests {
     /// The leader then forgets the turn, and grants another one to transactions that are still in the first (rule 86).
     @Test func refusedWriteDuringATurnLosesAndRepeatsNoOther() async throws {
         try await TurnCluster.with("CREATE TABLE t (n)", roundTrip: .milliseconds(2)) { turns in
-            let (steps, committed) = (TurnCluster.Counter(), Mutex<[Int]>([]))
+            let steps = TurnCluster.Counter()
+            let committed = Mutex<[Int]>([])
             try await inTasks(8) { task in
                 for number in stride(from: task, to: 64, by: 8) {
                     do {
