@@ -1,7 +1,12 @@
-package import DqliteEngine
 @_exported public import DqliteMembership
 package import DqliteRaft
 public import NIOCore
+
+#if PlantedDefects
+    package import DqliteEngine
+#else
+    import DqliteEngine
+#endif
 
 /// The configuration of a ``DqliteNode``.
 public struct DqliteNodeConfiguration: Sendable {
