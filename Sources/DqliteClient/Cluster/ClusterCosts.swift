@@ -74,6 +74,7 @@ extension DqliteCluster {
             let start = ContinuousClock.now
             let first = try await connection.ask(ListCostsRequest(databases: ofDatabases), options)
             guard let seconds else { return first }
+            // This is the interval that the caller wants to measure. Cancellation ends it early.
             do { try await Task.sleep(for: .seconds(seconds)) } catch { throw DqliteError(.cancelled) }
             let recent = UInt64((.now - start) / .milliseconds(1))
             let request = ListCostsRequest(databases: ofDatabases, recentMilliseconds: recent)

@@ -25,7 +25,8 @@ extension DqliteNodeConfiguration {
 
         /// Numbers of pages, which tests make small.
         package struct Sizes: Sendable {
-            /// The pages of a part, which is in memory as a whole. Readers accept no more in a compressed one.
+            /// The number of pages in a part. A whole part must fit into memory, so a reader rejects a compressed part
+            /// that is larger than the default.
             package var part = 2048
             /// Up to this size, a round has all pages of a new database. A larger one gets a base.
             package var smallDatabase = 4096

@@ -64,7 +64,8 @@ extension BackupWriter {
         guard entry.incompleteSince == 0 else { return true }
         // After a clock that was ahead, the changes would otherwise not age until its time has come.
         let age = Duration.milliseconds(abs(round.time.milliseconds - Int64(clamping: entry.changesSinceMilliseconds)))
-        // Compression about halves the pages, so a restore downloads no more with twice the changes.
+        // A compressed page takes about half the space. We can therefore allow twice as many changed pages before the
+        // next base, and a restore still downloads about the same number of bytes.
         let limit: UInt64 = UInt64(entry.pageCount) * (self.zlib == nil ? 1 : 2)
         return entry.changesSince != 0 && age >= min(self.settings.retention, .seconds(86400))
             || entry.changedPages > max(limit, UInt64(self.settings.sizes.changesPerBase))
