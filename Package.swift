@@ -21,6 +21,8 @@ let withTLS = TargetDependencyCondition.when(traits: ["TLS"])
 let withS3 = TargetDependencyCondition.when(traits: ["S3"])
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+let configuration = Target.Dependency.product(
+    name: "Configuration", package: "swift-configuration", condition: .when(traits: ["ConfigurationSupport"]))
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
@@ -48,6 +50,7 @@ let package = Package(
         .trait(
             name: "S3", description: "Stores continuous backups in S3. It adds async-http-client and swift-crypto.",
             enabledTraits: ["TLS"]),
+        .trait(name: "ConfigurationSupport", description: "Reads the settings with swift-configuration."),
         .trait(
             name: "PlantedDefects",
             description: "Compiles in defects that the project's own tests must detect. Never enable it elsewhere."),
@@ -56,6 +59,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-crypto", "3.12.3"..<"5.0.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
@@ -167,9 +171,8 @@ let package = Package(
         .target(
             name: "Dqlite",
             dependencies: [
-                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol", "DqliteWire", logging,
-                nioCore,
-                serviceLifecycle,
+                "DqliteClient", "DqliteEngine", "DqliteLogging", "DqliteNode", "DqliteProtocol", "DqliteWire",
+                configuration, logging, nioCore, serviceLifecycle,
             ],
             swiftSettings: settings),
 
@@ -439,7 +442,7 @@ let package = Package(
             name: "DqliteTests",
             dependencies: [
                 "CDqliteSQLite", "Crowd", "Dqlite", "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol",
-                "DqliteServerStores", "DqliteTesting", "DqliteWire", "TestSupport",
+                "DqliteServerStores", "DqliteTesting", "DqliteWire", "TestSupport", configuration,
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
                 .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),

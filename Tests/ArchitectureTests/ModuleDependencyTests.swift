@@ -46,7 +46,7 @@ import Testing
         "DqliteServerStores": ["CDqliteSQLite", "DqliteClient", "Foundation", "NIOPosix", "Yams"],
         "Dqlite": [
             "DqliteClient", "DqliteEngine", "DqliteNode", "DqliteProtocol", "Foundation", "FoundationEssentials",
-            "DqliteLogging", "DqliteWire", "Logging", "NIOCore", "ServiceLifecycle",
+            "Configuration", "DqliteLogging", "DqliteWire", "Logging", "NIOCore", "ServiceLifecycle",
         ],
         "DqliteTesting": [
             "Dqlite", "DqliteClient", "DqliteNode", "Foundation", "FoundationEssentials", "Logging", "NIOCore",
