@@ -97,7 +97,7 @@ final class DeploymentTests: Sendable {
         }
     }
 
-    @Test func badJobAndBadTenantHarmNoOtherTenant() async throws {
+    @Test(.fullSizeOnly) func badJobAndBadTenantHarmNoOtherTenant() async throws {
         try await DqliteTestCluster.withDatabases(
             migrations: Self.main, logger: Logger(label: "test") { _ in self.log }, running: self.program(1)
         ) { cluster in

@@ -17,7 +17,7 @@ struct ErasureTests {
         }
     }
 
-    @Test func recipeLeavesNothingInTheDataDirectoriesOrTheBackup() async throws {
+    @Test(.fullSizeOnly) func recipeLeavesNothingInTheDataDirectoriesOrTheBackup() async throws {
         try await BackupSite.with { site in
             try await PrintedCluster.with { cluster in
                 let location: String = try #require(site.settings.location)

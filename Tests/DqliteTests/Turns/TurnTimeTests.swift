@@ -37,7 +37,8 @@ struct TurnTimeTests {
 
     private static let schema = "CREATE TABLE t (n); CREATE TABLE hot AS SELECT 0 AS n, 0 AS other"
 
-    @Test(arguments: Workload.allCases) func fifteenTasksShareTheirRoundTrips(workload: Workload) async throws {
+    @Test(arguments: sampled(Workload.allCases))
+    func fifteenTasksShareTheirRoundTrips(workload: Workload) async throws {
         let (count, roundTrip) = (sized(90, full: 900), Duration.milliseconds(isTimeSimulated ? 200 : 10))
         try await TurnCluster.with(Self.schema, roundTrip: TimeAmount(roundTrip), weighs: true) { turns in
             let time = try await ContinuousClock().measure {
