@@ -3,6 +3,9 @@ extension DqliteNodeConfiguration {
     ///
     /// Each copy passes SQLite's integrity check. The node logs a failure, tries again later, and deletes old backups
     /// only after a new one is complete.
+    ///
+    /// If a database's name has more than 100 bytes, has other characters than `a-z0-9_.-`, or starts with `.` or `-`,
+    /// its file gets a simpler name with a digest. In `databases.txt`, control characters and `%` are percent-encoded.
     public struct Backups: Sendable, Hashable {
         /// The directory for the backups, or `nil` to make none. The node creates the directory, but not its parents.
         ///

@@ -3,6 +3,11 @@ extension DqliteNodeConfiguration {
     /// `docs/backups.md` describes it.
     ///
     /// Only the leader stores changes, so give all nodes the same settings.
+    ///
+    /// Changes beyond 8 MiB wait for their upload in a temporary file in the leader's data directory. If that disk is
+    /// nearly full, the leader keeps up to 64 MiB in memory instead, and stores restore points ten times as often. It
+    /// compresses about 40 MB per second on one processor, and stores changes beyond 8 MiB for each second of the
+    /// ``interval`` uncompressed.
     public struct ContinuousBackup: Sendable {
         /// A directory or `s3://BUCKET/PREFIX`. The default, `nil`, turns the backup off unless ``storage`` is set.
         ///
@@ -65,9 +70,10 @@ extension DqliteNodeConfiguration {
         public var region: String?
         /// A PEM file with the authorities of the server's certificate (`AWS_CA_BUNDLE`), instead of the system's.
         public var ca: String?
-        /// A file in the format of `~/.aws/credentials`, which is read for each request. `AWS_PROFILE` chooses one of
-        /// its profiles. Without it and without ``keys``, they come from `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
-        /// and `AWS_SESSION_TOKEN`.
+        /// A file with the credentials, which is read for each request. It has lines such as `export
+        /// AWS_ACCESS_KEY_ID=…`, or the format of `~/.aws/credentials`, where `AWS_PROFILE` chooses the profile.
+        /// Without it and without ``keys``, the credentials come from `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, and
+        /// `AWS_SESSION_TOKEN`.
         public var keysFile: String?
         /// Returns the keys for each request, such as temporary ones that it renews.
         public var keys: (@Sendable () async throws -> Keys)?
