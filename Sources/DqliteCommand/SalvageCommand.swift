@@ -12,6 +12,14 @@ struct SalvageCommand: ParsableCommand {
             directory. Check the files, and then pass their folder to "dqlite import --all".
 
             The exit status is 0 if nothing is known to be lost, 2 if something is, and 1 after an error.
+
+            Rows whose table is not known go to the table lost_and_found. Rows with the same "root" belong together, \
+            "id" is the rowid, and c1, c2, and so on are the stored values. Rows without an "id" come from a table \
+            without rowids, or from an index.
+
+            In a damaged database, a full-text index is built again from the remaining content. Other virtual tables, \
+            and full-text tables without content, are left out, but the tables that stored their data remain. Run \
+            ANALYZE again if you use it.
             """)
 
     @Option(help: "The directory of the node's data.", completion: .directory)

@@ -10,6 +10,9 @@ struct VerifyCommand: AsyncParsableCommand {
             With --data-dir, checks the identity, the log, and every page of every database, and changes nothing. With \
             --members, all members check their own files, and one that finds damage begins its repair. Prints one \
             line for each problem. The exit status is 0 only if there is none.
+
+            A line that starts with "note:" is no problem, but says what could not be checked. After a crash, \
+            --data-dir can miss that the newest log segment or the term files were replaced with older versions.
             """)
 
     @Option(help: "The directory of a stopped node's data.", completion: .directory)
