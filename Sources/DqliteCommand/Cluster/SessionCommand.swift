@@ -9,7 +9,15 @@ struct SessionCommand: ParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "List the sessions on all members, with their clients, statements, and write locks.",
-            discussion: "Works without a leader. The exit status is 0 if at least one member has listed its sessions.")
+            discussion: """
+                Works without a leader. The exit status is 0 if at least one member has listed its sessions. Each \
+                member lists at most 1,000, and shows a client's idle pooled sessions as one.
+
+                JSON has the keys sessions and members. A session has id, member, client_name, client_address, \
+                database, age_seconds, statement, running, state_seconds, in_transaction, transaction_seconds, \
+                holds_write_lock, awaits_write_lock, and lock_seconds. A member has address, problem, and omitted. A \
+                key is absent if it has no value.
+                """)
 
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "The output format. The table shortens long statements.") var format = StatusFormat.table

@@ -8,6 +8,21 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Show the members of a cluster, their health, and the databases.",
         discussion: """
             Works without a leader. The exit status is 0 only if the cluster has a leader and all voters are healthy.
+
+            JSON has the keys healthy, needs_attention (whether --strict fails), summary, cluster, leader, \
+            tolerable_failures, version (of the cluster), members, databases, continuous_backup, and removed_nodes. A \
+            key is absent if its value is unknown, and IDs are strings.
+
+            A member has id, address, role, leader, automatic, health, problem, lag, last_contact_seconds, version \
+            (its release), disk_free_bytes, disk_size_bytes, backup_age_seconds, backup_error, tls_mode, \
+            certificate_expiry, security_warning, definition_warnings, failure_domain, weight, sqlite_version, and \
+            warnings.
+
+            A database has name, size_bytes, free_bytes, and file_bytes, which lacks the changes since the last \
+            checkpoint.
+
+            The continuous backup has location, stored_milliseconds (the newest restore point, since 1970), \
+            oldest_milliseconds, lag_seconds, behind, and error.
             """)
 
     @OptionGroup var cluster: ClusterOptions

@@ -9,6 +9,16 @@ struct TopCommand: AsyncParsableCommand {
         discussion: """
             Statements that differ only in their values or their database count as one. Works without a leader. The \
             exit status is 0 if at least one member has reported its costs.
+
+            Literals and parameters become "?", and comments are removed. A change of the schema, a PRAGMA, and VACUUM \
+            end after their name. A statement that SQLite has not compiled shows only its first keyword. Each member \
+            keeps 2,000 statements and 2,000 databases, and then drops the cheap ones. It counts from zero again when \
+            it receives a Raft snapshot.
+
+            JSON has the keys rows, omitted (the number of rows beyond --limit), total (a row without a name), and \
+            members. A row has statement and longest_database, or database. It also has calls, time_seconds, \
+            longest_seconds, scanned_rows, written_pages, and errors. A member has address, and period_seconds or \
+            problem.
             """)
 
     @OptionGroup var cluster: ClusterOptions
