@@ -63,6 +63,10 @@ extension DqliteError {
 
     /// Whether the call was refused before its timeout, because more calls arrive than the database can run. Nothing
     /// was committed. For a write, ``isBusy`` is also `true`. Repeating the call at once only adds to the overload.
+    ///
+    /// Load shedding begins when calls use up nearly their whole timeout in a queue that is not shrinking. With the
+    /// default timeout, it ends about two seconds after the load drops. A call with several statements is never refused
+    /// after its first statement has run.
     public var isOverload: Bool { self.cause == .overload }
 
     /// Whether a database is damaged, and no member that responds has a good copy (rule 45).

@@ -88,10 +88,28 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     public enum Outcome: Hashable, Sendable {
         /// The write was not committed and never will be.
         case notCommitted
-        /// The write was committed. The failure happened afterwards.
+        /// At least a part of the call was committed, so do not repeat it. The causes are:
+        ///
+        /// - The write succeeded, but its rows do not fit the call. The code is `noRow`, `severalRows`, or `decoding`.
+        /// - The write succeeded, but its rows were lost. Either no receipt has them, or the connection broke after the
+        ///   first rows.
+        /// - A statement with `OR FAIL` failed after it had changed some rows.
+        /// - An `execute` has several statements, and one failed or timed out after an earlier one had committed.
+        /// - An `execute` has several statements, and its response was lost. An earlier statement has committed, but
+        ///   the last one either changed nothing or never ran.
+        ///
+        /// With the dqlite encoding, these errors have the outcome ``unknown`` instead.
         case committed
-        /// The write may or may not be committed, for example because the connection was lost before the response
-        /// arrived, or because the failed call has left changes in a transaction that is still open.
+        /// The write may or may not be committed, so repeat it only if it is idempotent. The causes are:
+        ///
+        /// - The call timed out or was canceled after it had sent the write.
+        /// - The response was lost, and the leader no longer has the write's receipt. A node keeps a limited number of
+        ///   receipts, and can forget them at a restart or a Raft snapshot.
+        /// - The response was lost, and the client cannot ask for it. This applies on a ``DqliteConnection``, with the
+        ///   dqlite encoding, to a closure that runs its own COMMIT, and if the cluster was recovered during the call.
+        /// - A statement failed, but left changes in the open transaction. Do not repeat the statement. Let the closure
+        ///   throw the error, so that the transaction rolls back and is ``notCommitted``.
+        /// - The response to `deleteDatabase` was lost. Call it again if `databaseNames` still lists the database.
         case unknown
     }
 

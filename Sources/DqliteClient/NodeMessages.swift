@@ -11,7 +11,8 @@ extension DqliteError {
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
     /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the
-    /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then.
+    /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then. For a unique index
+    /// on an expression, it is `index 'NAME'`.
     public var violatedConstraint: String? {
         guard self.isConstraintViolation, let server = self.server else { return nil }
         let message: Substring = server.message.dropLast(server.reportsRollback ? ServerInfo.rollback.count : 0)

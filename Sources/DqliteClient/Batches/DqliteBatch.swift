@@ -14,7 +14,23 @@ import Synchronization
 /// ```
 /// Each generated query function is a method of a batch too.
 ///
-/// A batch has at most 10,000 statements, and their rows have at most 16 MiB together.
+/// You decode the results after the commit, so a missing row does not undo the batch. Use `requiringChanges` for
+/// conditions. Rows that triggers and foreign keys change do not count toward that number. After an error,
+/// ``DqliteError/failedStatement`` identifies the statement.
+///
+/// To insert a parent row with several children, look up the parent by a unique key. `last_insert_rowid()` does not
+/// work here, because from the second child on, it returns the previous child:
+/// ```swift
+/// batch.add("INSERT INTO sale (number, item) VALUES (\(number), \(item))")
+/// for text in texts {
+///     batch.add("INSERT INTO line (sale, text) SELECT rowid, \(text) FROM sale WHERE number = \(number)")
+/// }
+/// ```
+/// Inside a transaction, a batch is a savepoint. Outside one, it cannot create TEMP objects or change PRAGMA settings.
+/// With the dqlite encoding, the client sends the statements one by one, so a batch saves no round trips.
+///
+/// A batch has at most 10,000 statements, and their rows have at most 16 MiB together. Read large results with a query
+/// instead, because a batch always takes the write lock, and its rows go into the replicated log.
 public struct DqliteBatch: Sendable {
     struct Element: Sendable {
         private static let lastID = Atomic<UInt64>(0)

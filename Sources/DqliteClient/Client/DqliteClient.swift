@@ -17,7 +17,7 @@ import Synchronization
 ///
 /// Calls wait for their turn, and continue through changes of the leader, until they time out. If the response to a
 /// write is lost, the client asks the leader for it, and runs the write again only if it was certainly not committed.
-/// `docs/transactions.md` lists the cases in which an error has the ``DqliteError/outcome-swift.property`` `unknown`.
+/// ``DqliteError/Outcome-swift.enum`` lists the cases in which the client cannot tell.
 public final class DqliteClient: DqliteQueryable {
     let configuration: DqliteClientConfiguration
     let dialer: Dialer
@@ -295,7 +295,13 @@ public final class DqliteClient: DqliteQueryable {
     /// The session's requests run in order, and it has its own TEMP objects, PRAGMAs, and prepared statements. The
     /// session ends if the leader changes. The client does not retry the session's requests.
     ///
-    /// If `body` returns while a transaction with writes is open, this function rolls it back and throws.
+    /// Do not share the connection between tasks. As in SQLite, every statement on it belongs to its open transaction,
+    /// whichever task has begun it.
+    ///
+    /// If you run BEGIN yourself, and `body` returns with uncommitted writes, this function rolls them back and throws
+    /// ``DqliteError/Code-swift.struct/transactionEnded``. A call that times out or is canceled leaves no transaction
+    /// that it has begun. If it could also have ended an earlier one, as with `COMMIT; BEGIN`, the connection closes.
+    /// After an error of the SQL itself, the transaction stays open until you end it.
     public func withConnection<Value>(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,
         _ body: (DqliteConnection) async throws -> Value

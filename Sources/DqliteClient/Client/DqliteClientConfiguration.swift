@@ -25,6 +25,9 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// The time limit for connecting to a node, and for asking it for the leader. The client asks all nodes
     /// concurrently, so a node that does not respond does not delay the search. Each time that a node exceeds the
     /// limit, it gets twice as long, up to the `connectTimeout` of ``connection``.
+    ///
+    /// The client thus adapts to a slow or distant link. If you reach the cluster through port forwarding, forward a
+    /// port for each voter, list all of them in ``seeds``, and keep the default encoding.
     public var probeTimeout: Duration = .milliseconds(500)
     /// The interval at which the client asks the nodes for the leader while there is none. Each interval is shortened
     /// by up to half at random.

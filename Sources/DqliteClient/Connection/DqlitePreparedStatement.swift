@@ -222,6 +222,9 @@ extension DqliteConnection {
 
 extension DqliteTransaction {
     /// Prepares a statement, calls `body` with it, and closes it. The statement runs in this transaction.
+    ///
+    /// Pass one SQL statement with a `?` for each parameter. The statement's `execute` and `query` take the values, as
+    /// in `statement.execute(title, year)`.
     @discardableResult
     public func withPreparedStatement<Value>(
         _ sql: String, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line,

@@ -14,7 +14,12 @@ extension DqliteQueryable {
     /// ``write(timeout:file:line:_:)``. It also holds the lock in a transaction, on a ``DqliteConnection``, and with
     /// older nodes. The reads are also checked if the closure throws or writes nothing.
     ///
-    /// The closure cannot read its own writes, so a query after the first write fails.
+    /// The closure cannot read its own writes, so a query after the first write fails, even in a child task. Calls on
+    /// the database itself fail too. Generated functions work on both parameters of the closure.
+    ///
+    /// The transaction is serializable. Select only what you need, because a change of any selected value is a
+    /// conflict, and other writers wait while the leader repeats your queries. A query that returns `random()` always
+    /// conflicts.
     ///
     /// - Parameters:
     ///   - options: Overrides for the call. The timeout applies to each query, the batch, and a run with the lock.

@@ -16,6 +16,17 @@ extension DqliteQueryable {
     /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint. There, and
     /// on a ``DqliteConnection``, `body` runs only once.
     ///
+    /// A `DqliteDatabase` on a follower runs `body` on its own replica, which saves a round trip for each statement.
+    /// The closure continues on the leader, without starting over, if it uses `random()` or a custom function,
+    /// collation, or extension, also through a default, an index, or a trigger. The same holds for a PRAGMA, a change
+    /// of the schema, a TEMP table, a nested `read`, a batch, a prepared statement, and large or slow work. The replica
+    /// is not used if the closure has only one statement, or if a commit takes longer than the round trips of its
+    /// statements.
+    ///
+    /// The timeout is not a deadline for `body`. With a timeout of one second, the call waits only a second for the
+    /// lock, but still commits a closure that takes 4 seconds. If no time is left to run `body` again, the call throws
+    /// the last failure. To enforce a deadline, cancel the task.
+    ///
     /// - Parameters:
     ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means the
     ///     configuration's `callTimeout`. Each statement may take `timeout` or `callTimeout`, whichever is longer.

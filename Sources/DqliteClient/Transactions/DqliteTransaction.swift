@@ -1,5 +1,32 @@
 /// A transaction on a connection. Use it only inside the closure that receives it, for example from `write`, `read`, or
 /// `withTransaction`. Afterwards, all its functions throw.
+///
+/// You can run statements while you loop over rows, and you can leave the loop early. A write with RETURNING still
+/// keeps all its changes. If that statement later fails, for example because it times out, the whole transaction fails.
+///
+/// ### Tasks that share a transaction
+///
+/// Any number of tasks can share a transaction. While one task is in a nested `write` or `read`, the other tasks wait,
+/// so that a rollback does not undo their changes too. Tasks that the nested closure starts do not wait. Their writes
+/// belong to its savepoint, even if they use the outer transaction.
+///
+/// Keep such nested closures fast. To avoid a deadlock, the other tasks stop waiting when the nested closure runs no
+/// statement for a second, or when they have waited for their whole timeout. Their statements then run inside the
+/// savepoint, which can no longer roll back alone if they write, or read after it has written. During a nested `read`,
+/// their writes keep waiting, and can time out.
+///
+/// ### Failures that end a transaction
+///
+/// After these failures, the transaction commits nothing and does not run again. If you catch the error and continue,
+/// it fails with ``DqliteError/Code-swift.struct/transactionEnded``:
+///
+/// - A write statement is interrupted, which makes SQLite roll back everything. This happens if the statement times
+///   out, or is still running a second after its task was canceled. With the dqlite encoding, it happens as soon as any
+///   statement times out or is canceled before its first rows.
+/// - The SQL or the schema asks for it, as with `INSERT OR ROLLBACK`.
+/// - A savepoint fails after other tasks have written inside it, or may have read its changes.
+/// - The outer closure returns, or a nested one throws, while a `Task` that it has started is still in a nested
+///   `write`.
 public struct DqliteTransaction: DqliteQueryable {
     /// How a transaction begins.
     public enum Mode: String, Hashable, Sendable {
