@@ -24,6 +24,14 @@ extension DqliteEncodable {
 }
 
 /// A type whose values can be parameters of a statement and can be decoded from rows.
+///
+/// A type with a raw value is stored as that value, and any other `Codable` type as JSON. For another format, implement
+/// `func encode(into: inout DqliteBindings)` and
+/// `static func decode(from: DqliteCell) throws(DqliteDecodingError) -> Self`. The signatures must match exactly,
+/// including the type of the error, or a `Codable` type falls back to JSON.
+///
+/// A `Codable` type that encodes a single string is stored with JSON's quotes. To avoid them, make it
+/// `RawRepresentable`.
 public typealias DqliteCodable = DqliteDecodable & DqliteEncodable
 
 extension DqliteValue: DqliteEncodable {

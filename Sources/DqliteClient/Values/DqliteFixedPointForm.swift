@@ -10,6 +10,17 @@
 /// ```swift
 /// enum Satoshis: DqliteFixedPointForm { static let decimalPlaces = 8 }
 /// ```
+/// Pass and decode the values as `DqliteStored<Satoshis>`. They are exact for up to 18 digits. A statement fails if its
+/// value has more decimal places than the form. For two places, prefer ``DqliteMoney``, whose type shows the unit.
+///
+/// For any number of decimal places, store a plain `Decimal` in a TEXT column, and add the values in Swift. Text sorts
+/// 10 before 9, so declare the column as `TEXT COLLATE decimal`, and give all nodes this collation. Then `=`, `<`,
+/// ORDER BY, and indexes agree:
+/// ```swift
+/// configuration.node.collations = [DqliteCollation("decimal", version: 1) { Decimal(string: $0) ?? 0 }]
+/// ```
+/// Create a `Decimal` from integers or with `Decimal(string:)`, because Swift converts a literal such as `59.97` to a
+/// `Double` first.
 public protocol DqliteFixedPointForm: DqliteStoredForm where Value == Decimal {
     /// The number of digits after the point, from 0 to 18.
     static var decimalPlaces: Int { get }

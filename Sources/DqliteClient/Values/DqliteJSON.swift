@@ -13,6 +13,9 @@
 /// therefore have equal text, unless they contain a set, or a dictionary that Swift encodes as an array.
 ///
 /// A type of your own needs no wrapper. It is stored in the same way if it declares `Codable` and ``DqliteCodable``.
+///
+/// In JSON, UUIDs are uppercase, decimals are numbers, and dates are exact only to a microsecond. The form of a
+/// ``DqliteStored`` is ignored. To store a property as in a column, mark it with ``DqliteAsColumn``.
 public struct DqliteJSON<Value: Codable & Sendable>: DqliteDecodable, DqliteEncodable {
     /// The value.
     public var value: Value

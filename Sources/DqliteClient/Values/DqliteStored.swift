@@ -1,4 +1,16 @@
 /// A way to store the values of a type. ``DqliteForm`` has the forms that other libraries use for dates and UUIDs.
+///
+/// You cannot replace the default form of a type such as `Decimal`, `URL`, `Date`, `UUID`, or `Data`. The compiler
+/// rejects the attempt as a `redundant conformance`. Write a form instead, and use ``DqliteStored`` for its columns:
+/// ```swift
+/// enum FilePath: DqliteStoredForm {
+///     static func encode(_ value: URL, into bindings: inout DqliteBindings) { bindings.append(value.path) }
+///
+///     static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> URL {
+///         URL(filePath: try cell.decode(String.self))
+///     }
+/// }
+/// ```
 public protocol DqliteStoredForm: Sendable {
     /// The type of the values.
     associatedtype Value: Sendable
