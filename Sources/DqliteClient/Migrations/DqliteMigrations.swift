@@ -11,6 +11,18 @@ public struct DqliteMigration: Hashable, Sendable {
         /// Once, and before all later migrations. It is an error if a database has a later migration but not this one.
         public static let inOrder = Schedule(value: .inOrder)
         /// Once, even if the database already has later migrations.
+        ///
+        /// Use this if you have deployed a migration with a lower number than one that some tenants had applied. These
+        /// tenants reject it, and the others apply both, so neither a rollback nor a new number opens all tenants. Keep
+        /// the name, and set the schedule in this release and in all later ones:
+        /// ```swift
+        /// var migrations = Migrations.all
+        /// if let late = migrations.migrations.firstIndex(where: { $0.name == "0002_add_year" }) {
+        ///     migrations.migrations[late].schedule = .whenMissing
+        /// }
+        /// ```
+        /// Its SQL must also work after the later migrations. If you have reverted a migration that some tenants had
+        /// applied, restore its file, and do the same. Then undo its effect with a new migration.
         public static let whenMissing = Schedule(value: .whenMissing)
         /// Whenever its checksum differs from the recorded one, unless the database has more migrations than
         /// the program.
@@ -21,6 +33,9 @@ public struct DqliteMigration: Hashable, Sendable {
     /// of the migration's own folder.
     public var name: String
     /// One or more statements, without parameters. They must not begin or end a transaction.
+    ///
+    /// Savepoints work. A single statement can have 15 MiB. Each migration has a session of its own, so its TEMP tables
+    /// and settings end with it.
     public var sql: String { didSet { self.declaredChecksum = nil } }
     /// When the migration is applied.
     public var schedule = Schedule.inOrder
