@@ -14,6 +14,23 @@ extension DqliteDatabase {
     /// If a row cannot be decoded, or a closure throws, that is logged, counted, and retried with backoff. The other
     /// rows go on, unless 1,000 failed rows precede them.
     ///
+    /// The metric `dqlite_client_jobs_failed` has one of these causes:
+    ///
+    /// - `closure`: `perform` threw an error.
+    /// - `decoding`: the row does not fit its type, for example a new enum case after a rollback.
+    /// - `unchanged`: `perform` returned, but the query had the same row again. The first time, it runs again at once,
+    ///   because it may be a new job with a reused ID. AUTOINCREMENT rules that out.
+    /// - `query`: the query failed, or a tenant's database could not be opened or migrated. All its rows wait.
+    ///
+    /// A failed row waits for its pause even if you correct it, but a new leader retries all rows at once. The query
+    /// runs again after each job, so a job can change or cancel others. A changed row that is still due runs again at
+    /// once, and takes turns with the others after 16 runs.
+    ///
+    /// A job's writes wait up to 10 minutes for the write lock, unless their options have a timeout, because a failed
+    /// write would repeat the job. Outside a transaction, they also wait for disk space, and for a custom function or
+    /// collation that the leader lacks. If a job still fails because the disk is full, the other rows wait for a
+    /// minute.
+    ///
     /// A planned change of the leader waits up to ``DqliteConfiguration/handoverTimeout`` for the current job. After a
     /// failure, a job can run twice, so make it safe to repeat. `docs/background.md` has the details.
     ///
@@ -38,6 +55,9 @@ extension DqliteDatabase {
 
     /// Runs the jobs of several databases, such as one for each tenant. The databases run concurrently, and one that
     /// cannot be opened or migrated is retried with backoff. See ``runJobs(refreshingEvery:file:line:_:perform:)``.
+    ///
+    /// The leader migrates up to 16 databases at a time. A failed migration pauses for ten times as long as it ran.
+    /// This function never creates a database, and looks for a missing one every 5 seconds.
     ///
     /// - Parameters:
     ///   - names: A live query on this database for the names of the others. If a name disappears, its job is canceled.

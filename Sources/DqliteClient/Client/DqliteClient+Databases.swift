@@ -12,6 +12,11 @@ extension DqliteClient {
     /// close it. If there is nothing to apply, the call takes up to four reads.
     ///
     /// Migrations that have begun continue if the task is canceled. Calls for the same database wait for them together.
+    /// If a migration exceeds a time limit of the node, later calls fail for an hour without another attempt, unless a
+    /// call of `migrate` succeeds first.
+    ///
+    /// The name cannot contain a slash or NUL, begin with `file:`, or end in `-wal`, `-shm`, or `-journal`. You also
+    /// cannot create `.`, `..`, `:memory:`, or a name of the form `NAME?key=value`.
     ///
     /// - Parameters:
     ///   - name: The name of the database, which is also that of its file. The first committed write creates it.

@@ -34,6 +34,10 @@ public struct DqliteCallOptions: Hashable, Sendable {
         ///
         /// If the node last synchronized with the leader more than `maximumLag` ago, it synchronizes again before the
         /// read. The client rounds `maximumLag` down to whole milliseconds.
+        ///
+        /// Unlike a local read, this read does not wait for the client's own writes to reach its node. Pass it to a
+        /// `DqliteDatabase`, in the options of a call or with `reading`. If you set it in the configuration, or use a
+        /// remote client, the reads still go to the leader.
         public static func stale(maximumLag: Duration) -> ReadConsistency {
             ReadConsistency(base: .stale(maximumLag: maximumLag))
         }

@@ -14,6 +14,18 @@
 /// The sequence continues through changes of the leader. It throws the errors of the closure, and
 /// ``DqliteError/Code-swift.struct/noLeader`` if no node can confirm within the timeout that its data is current. It
 /// ends when the task is canceled or the client stops.
+///
+/// A closure that times out is retried once. If the node finds the database damaged, the query moves to another node,
+/// and throws if there is none. A remote client also leaves a frozen node, after about four seconds by default.
+/// `noLeader` arrives within four seconds plus the timeout.
+///
+/// A result is skipped if its queries have the same rows and the same parameters as before. A closure that passes the
+/// current time therefore yields a result after every run. Repeats after the client's own writes come with pauses that
+/// grow to one second.
+///
+/// The client holds all rows of a result in memory. After each run, a live query pauses for as long as the run took, up
+/// to a second. Only 16 closures run at a time. A new live query fails with
+/// ``DqliteError/Code-swift.struct/deadlineExceeded`` if it cannot start within the timeout, and established ones wait.
 public struct DqliteObservation<Element>: AsyncSequence, Sendable {
     let client: DqliteClient
     let options: DqliteCallOptions
