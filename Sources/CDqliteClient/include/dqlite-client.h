@@ -354,6 +354,7 @@ DQLITE_CLIENT_API int dqlite_client_transaction_state(const dqlite_client *clien
 //
 // A batch runs up to 10,000 statements in one round trip, all or nothing. The client repeats it, and asks for its lost
 // results, as for a single write. In a transaction, it runs in a savepoint. The first statement has the index 0.
+// You prepare the statements first, so they cannot use a table that the batch creates.
 
 enum {
     // For dqlite_client_batch_add(): the statement may change any number of rows.

@@ -13,6 +13,25 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     }
 
     /// The encoding to use.
+    ///
+    /// Nodes of C dqlite need the dqlite encoding, and their protocol cannot do everything:
+    ///
+    /// - Each concurrent call needs its own connection. The client opens them, and keeps up to 16 idle ones. In a
+    ///   batch, each statement takes a round trip.
+    /// - State ends with the call. To keep BEGIN, PRAGMAs, or TEMP tables, use `withConnection`. Any other call that
+    ///   leaves a transaction open fails.
+    /// - The node does not report the outcome of a failed write. After an I/O error, it is `unknown`, and the client
+    ///   does not retry the write. If a statement with `OR FAIL` keeps rows, the client reports `notCommitted`.
+    /// - Do not continue a transaction after `RAISE(ROLLBACK)`, or after `ON CONFLICT ROLLBACK` in the schema. The node
+    ///   would commit each later statement separately. The client prevents this for other errors that roll back.
+    /// - Cancellation and timeouts end the call immediately, but the node sends the rest of its result.
+    /// - ``readConsistency`` is not supported, and a former leader can return old data until it notices that it was
+    ///   replaced.
+    /// - `deleteDatabase` is not supported, and values have the restrictions in `docs/sql.md`.
+    ///
+    /// C dqlite 1.11 has further limits. The client rejects writes with RETURNING, because the node would not commit
+    /// them, and statements with more than 255 parameters, because the node would misread them. A second writer does
+    /// not wait, but fails with SQLITE_BUSY, so use `write`.
     public var encoding: Encoding = .protobuf
     /// The time limit for connecting to the node and opening the database.
     public var connectTimeout: Duration = .seconds(5)
@@ -28,6 +47,22 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     public var readConsistency: DqliteCallOptions.ReadConsistency?
     /// Whether SQL reaches the node as it is written. Otherwise, the client adapts each comparison with a `Decimal`, a
     /// date, or a `UUID`, which can keep SQLite from using an index. ``DqliteCallOptions`` can override this setting.
+    ///
+    /// The adapted comparisons follow these rules:
+    ///
+    /// - Decimals compare as numbers. `amount < \(decimal)` is exact for a TEXT column, but can use an index only on a
+    ///   numeric column. The client cannot see a decimal collation, so use a generated function or this setting for a
+    ///   range on such a column.
+    /// - A comparison with a computed value, as in `sum(amount) > \(decimal)`, fails if the `Decimal` has more than 15
+    ///   digits, because SQLite would round it. To allow that, write `CAST(\(decimal) AS NUMERIC)`.
+    /// - In a row value such as `(amount, id) > (\(decimal), \(id))`, a plain column compares as it does in ORDER BY,
+    ///   so no page misses a row. The client still adapts a comparison with an expression there.
+    /// - UUIDs and dates match JSON properties, with or without ``DqliteAsColumn``. That holds for
+    ///   `details ->> 'owner' = \(uuid)`, and for the values of `json_each`. For `<` to use an index on a property
+    ///   without the attribute, pass the value as JSON stores it: an uppercase UUID, or a number of milliseconds.
+    /// - Comparing text with a computed number throws an error. For `unixepoch() < \(date)`, pass a
+    ///   `DqliteStored<DqliteForm.UnixSeconds>`. For `count(*) > \(string)`, pass a number. With a `String`, `=` keeps
+    ///   SQLite's meaning: no text equals a computed number.
     public var sendsSQLUnchanged = false
     /// The largest number of bytes of a result that the client buffers until the program reads them.
     public var resultWindow = 256 * 1024
