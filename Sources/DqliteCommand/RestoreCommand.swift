@@ -18,7 +18,7 @@ struct RestoreCommand: AsyncParsableCommand {
             The result is an ordinary SQLite database, which "dqlite import" puts into a cluster. A file appears only \
             when it has matched its digest and has passed SQLite's integrity check, and then replaces an older \
             database. The command needs no node, and only reads the backup. To load a file from "dqlite backup" or a \
-            scheduled backup, use "dqlite import" instead. The flags and the output call a restore point a "moment", \
+            scheduled backup, use "dqlite import" instead. The flags and the lists call a restore point a "moment", \
             and a gap in the backup a "hole".
             """)
 
@@ -188,7 +188,8 @@ struct RestoreCommand: AsyncParsableCommand {
             "The database \(Terminal.safe($0.name)) is older than that, because the leader's copy was damaged.\n"
         }
         if let time = self.time, time > moment, moment == backup.moments.last {
-            notes.append("That is the newest moment. If there were changes until \(time), the backup lacks them.\n")
+            notes.append(
+                "That is the newest restore point. If there were changes until \(time), the backup lacks them.\n")
         }
         return "Restored \(subject) as of \(moment).\n" + notes.joined()
     }

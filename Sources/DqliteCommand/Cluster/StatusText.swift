@@ -87,7 +87,7 @@ extension DqliteClusterStatus {
         if let stored = backup.storedMilliseconds {
             state += ", stored up to " + Self.time(stored)
         } else if backup.lag != nil || backup.isBehind {
-            state += ", no stored moment is known"
+            state += ", no restore point is known"
         }
         if let lag = backup.lag.map(Self.length) ?? (backup.isBehind ? "unknown" : nil) { state += ", lag \(lag)" }
         var lines: [String] = [state]

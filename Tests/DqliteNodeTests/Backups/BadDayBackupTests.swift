@@ -118,7 +118,7 @@ struct BadDayBackupTests {
                     try await cluster.waitForBackup()
                 }
                 let message = await #expect(throws: DqliteNodeError.self) { try await site.restore("gone") }?.message
-                let number = try #require(message?.firstMatch(of: /moment (\d+),/).flatMap { UInt64($0.1) })
+                let number = try #require(message?.firstMatch(of: /point (\d+),/).flatMap { UInt64($0.1) })
                 let backup = try await DqliteBackupReader(site.settings)
                 try await backup.selecting(moment: number).restore("gone", to: site.path + "/out.db")
                 #expect(try self.count("t", in: site.path + "/out.db") == "9")

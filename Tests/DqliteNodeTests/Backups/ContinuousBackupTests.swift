@@ -93,7 +93,7 @@ struct ContinuousBackupTests {
                 let deleted = await #expect(throws: DqliteNodeError.self) { try await site.restore() }
                 #expect(deleted?.message.contains("choose an earlier time") == true)
                 let early = await #expect(throws: DqliteNodeError.self) { try await site.restore(at: start) }
-                #expect(early?.message.contains("no moment that early") == true)
+                #expect(early?.message.contains("no restore point that early") == true)
             }
         }
     }

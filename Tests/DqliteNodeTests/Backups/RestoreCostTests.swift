@@ -122,7 +122,8 @@ struct RestoreCostTests {
             #expect(try await Meter(site, flipping: (old, 900)).reader().check() == ["\(old) is damaged"])
             let problems: [String] = try await Meter(site, flipping: (needed, 900)).reader().checkNewest()
             #expect(
-                problems == (1...2).map { "the newest moment cannot restore \"tenant-\($0)\": \(needed) is damaged" })
+                problems
+                    == (1...2).map { "the newest restore point cannot restore \"tenant-\($0)\": \(needed) is damaged" })
         }
     }
 

@@ -128,7 +128,7 @@ struct StoredBackupTests {
                         lastGood = time
                     } catch let error as DqliteNodeError {
                         let advice =
-                            lastGood.map { "the last good time is \($0)" } ?? "no earlier moment can be restored"
+                            lastGood.map { "the last good time is \($0)" } ?? "no earlier restore point can be restored"
                         #expect(error.message.hasSuffix(advice), "\(name)")
                         #expect(try FileManager.default.contentsOfDirectory(atPath: path) == ["plain.db"])
                         failures += 1

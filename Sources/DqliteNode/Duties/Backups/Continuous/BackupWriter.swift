@@ -241,15 +241,15 @@ final class BackupWriter: Sendable {
             let entry = databases.first(where: { $0.incompleteSince != 0 })
         else { return nil }
         return
-            "the database \(entry.name.debugDescription) cannot be restored from moment \(entry.incompleteSince) on, "
-            + "because no whole copy of it is stored yet"
+            "the database \(entry.name.debugDescription) cannot be restored from restore point "
+            + "\(entry.incompleteSince) on, because no whole copy of it is stored yet"
     }
 
     /// Describes a clock that is more than a second behind a stored round.
     private static func disorder(after round: History.Round) -> String? {
         guard DqliteBackupTime.now.milliseconds < round.time.milliseconds - 1000 else { return nil }
-        return "the leader's clock is before \(round.time), the time of moment \(round.number); one of the clocks is "
-            + "or was wrong, so some moments can be restored only by their numbers"
+        return "the leader's clock is before \(round.time), the time of restore point \(round.number); "
+            + "one of the clocks is or was wrong, so you can choose some restore points only by their numbers"
     }
 
     /// Records that a round may have much older changes. Otherwise, that time would look like one without any.

@@ -90,7 +90,7 @@ struct Assembly {
     func run() async throws {
         for target in self.targets where target.entry.incompleteSince != 0 {
             target.fail(
-                "the leader had not stored a whole copy of it yet, which a later moment may have",
+                "the leader had not stored a whole copy of it yet, which a later restore point may have",
                 since: target.entry.incompleteSince)
         }
         try await self.addRounds()

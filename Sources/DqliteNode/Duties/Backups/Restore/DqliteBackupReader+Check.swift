@@ -34,7 +34,7 @@ extension DqliteBackupReader {
         var (problems, bases, hasExpiredRounds) = ([String](), Set<History.ID>(), false)
         // The oldest objects come first, because they expire next.
         for round in history.moments {
-            self.work.report("Checking moment \(round.number)")
+            self.work.report("Checking restore point \(round.number)")
             let content = try await self.read(history.name(of: round), id: round.id, &problems)
             let entries: [BackupEntry] = (content?.databases ?? []).filter { $0.incompleteSince == 0 }
             // Later moments need no other expired rounds than the first one.
@@ -57,7 +57,7 @@ extension DqliteBackupReader {
                 }
             }
         }
-        return problems + self.gaps.map { "the moments after \($0.after) and before \($0.before) are missing" }
+        return problems + self.gaps.map { "the restore points after \($0.after) and before \($0.before) are missing" }
     }
 
     /// Verifies an object and its parts. Returns `nil` if the object itself is of no use.
@@ -88,13 +88,13 @@ extension DqliteBackupReader {
         do {
             databases = try await self.storage.start(of: self.history.name(of: round), id: round.id).content.databases
         } catch let error as UnusableObject {
-            return ["the newest moment cannot be restored: \(error)"]
+            return ["the newest restore point cannot be restored: \(error)"]
         }
         let targets = databases.map { Assembly.Target($0, file: nil) }
         try await Assembly(storage: self.storage, history: self.history, zlib: self.zlib, targets: targets).run()
         return targets.compactMap { target in
             target.failure.map {
-                "the newest moment cannot restore \(target.entry.name.debugDescription): \($0.reason)"
+                "the newest restore point cannot restore \(target.entry.name.debugDescription): \($0.reason)"
             }
         }
     }

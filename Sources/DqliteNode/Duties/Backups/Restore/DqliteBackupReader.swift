@@ -65,7 +65,7 @@ public struct DqliteBackupReader: Sendable {
             let problem =
                 isOneCluster
                 ? "several histories of one cluster; choose one (--history)"
-                : "backups of several clusters; choose one (--cluster)"
+                : "backups of several clusters; choose one (--history)"
             throw DqliteNodeError(.backup, "\(settings.place) has \(problem): \(Self.choices(matches))")
         }
         self = matches[0]
@@ -108,7 +108,7 @@ public struct DqliteBackupReader: Sendable {
         guard matches.isEmpty else { return matches }
         throw DqliteNodeError(
             .backup,
-            "\(settings.place) has no backup of the cluster \(name.debugDescription); choose one (--cluster): "
+            "\(settings.place) has no backup of the cluster \(name.debugDescription); choose one (--history): "
                 + Self.choices(all))
     }
 
@@ -145,11 +145,12 @@ public struct DqliteBackupReader: Sendable {
         guard let round = self.history.round(numbered: number) else {
             let numbers = self.history.moments.map(\.number)
             guard number < numbers[0] || number > numbers[numbers.count - 1] else {
-                throw DqliteNodeError(.backup, "the object of moment \(number) is missing from the storage")
+                throw DqliteNodeError(.backup, "the object of restore point \(number) is missing from the storage")
             }
             throw DqliteNodeError(
                 .backup,
-                "the backup has no moment \(number); its numbers reach from \(numbers[0]) to \(numbers.last ?? 0)")
+                "the backup has no restore point \(number); "
+                    + "its numbers reach from \(numbers[0]) to \(numbers.last ?? 0)")
         }
         var reader = self
         reader.selected = round
@@ -193,7 +194,7 @@ public struct DqliteBackupReader: Sendable {
         guard let entry = content.entry(of: database) else {
             var advice = "if it was deleted, choose an earlier time"
             if let last = try await self.lastMoment(of: database, before: round) {
-                advice += ": moment \(last.number), from \(last.time), has it"
+                advice += ": restore point \(last.number), from \(last.time), has it"
             }
             throw DqliteNodeError(
                 .backup,
@@ -291,14 +292,15 @@ public struct DqliteBackupReader: Sendable {
         guard let time else { return self.selected ?? self.history.rounds[self.history.rounds.count - 1] }
         func choice(_ problem: String, _ rounds: [History.Round]) -> DqliteNodeError {
             let list = rounds.prefix(10).map { "\($0.number) (\($0.time))" }.joined(separator: ", ")
-            return DqliteNodeError(.backup, "\(problem); choose a moment by its number (--moment): \(list)")
+            return DqliteNodeError(.backup, "\(problem); choose a restore point by its number (--moment): \(list)")
         }
         let rounds = self.history.moments(at: time)
         guard let round = rounds.first else {
-            throw DqliteNodeError(.backup, "the backup has no moment that early; it reaches from \(self.span)")
+            throw DqliteNodeError(.backup, "the backup has no restore point that early; it reaches from \(self.span)")
         }
         guard rounds.count == 1 else {
-            throw choice("\(rounds.count) moments fit \(time), because the clocks of the leaders differed", rounds)
+            throw choice(
+                "\(rounds.count) restore points fit \(time), because the clocks of the leaders differed", rounds)
         }
         if let next = self.history.round(numbered: round.number + 1), let since = self.history.holes[next.id],
             time > max(since, round.time)
@@ -333,7 +335,7 @@ public struct DqliteBackupReader: Sendable {
         _ failure: Assembly.Failure, at round: History.Round, shown: DqliteBackupTime? = nil, for database: String?
     ) async throws -> DqliteNodeError {
         self.work.report("Looking for the last good time")
-        var (end, advice) = (min(failure.since, round.number + 1), "no earlier moment can be restored")
+        var (end, advice) = (min(failure.since, round.number + 1), "no earlier restore point can be restored")
         // The round before a database became incomplete is kept even if it has expired.
         let rounds = self.history.rounds.filter { $0.number >= self.history.oldest || $0.number + 1 == failure.since }
         while let candidate = rounds.last(where: { $0.number < end }) {
@@ -352,7 +354,8 @@ public struct DqliteBackupReader: Sendable {
                 advice =
                     self.history.moments(at: candidate.time) == [candidate]
                     ? "the last good time is \(candidate.time)"
-                    : "the last good moment is from \(candidate.time); choose it with --moment \(candidate.number)"
+                    : "the last good restore point is from \(candidate.time); "
+                        + "choose it with --moment \(candidate.number)"
                 break
             }
             end = min(end, since)

@@ -64,7 +64,7 @@ extension SimulatedRun {
             try await backup.restore(Self.ledger, to: self.restored)
         } catch let error as DqliteNodeError {
             await self.cluster.count(.lastWholeState)
-            guard error.message.contains("no earlier moment") else { return }
+            guard error.message.contains("no earlier restore point") else { return }
             self.cluster.report(.lost, "the backup has no state of the ledger anymore: \(error)")
         }
     }
