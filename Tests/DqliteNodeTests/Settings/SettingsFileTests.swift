@@ -44,6 +44,13 @@ import Testing
         #expect(error?.message.hasSuffix("save the file as UTF-8") == true)
     }
 
+    @Test func errorSaysWhereCredentialsForS3Belong() throws {
+        let line: String = "export AWS_SECRET_ACCESS_KEY=\(Self.secret)"
+        let error = try #require(throws: DqliteNodeError.self) { try self.read(line) }
+        #expect(error.message.contains("DQLITE_S3_KEYS_FILE"))
+        #expect(!error.message.contains("0123456789"))
+    }
+
     @Test func variablesOverrideFile() throws {
         let file = Data("DQLITE_DATA=a\nDQLITE_ID=2".utf8)
         let node = try self.read(file, variables: ["DQLITE_ID": "3"]).node

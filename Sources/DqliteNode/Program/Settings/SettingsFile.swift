@@ -11,6 +11,11 @@ enum SettingsFile {
         let (line, place, error) = (source.text, source.place, source.error)
         var words = line.prefix { $0 != "=" }.split(whereSeparator: \.isWhitespace)
         if words.first == "export" { words.removeFirst() }
+        if words.first?.uppercased().hasPrefix("AWS_") == true {
+            throw error(
+                "a settings file cannot contain variables that begin with AWS_; set them in the environment, or use "
+                    + "DQLITE_S3_KEYS_FILE, DQLITE_S3_REGION, and DQLITE_S3_ENDPOINT")
+        }
         guard let equals = line.firstIndex(of: "="), words.count == 1, words[0].uppercased().hasPrefix("DQLITE_") else {
             throw error("the line does not have the form DQLITE_NAME=VALUE")
         }
