@@ -98,4 +98,11 @@ import Testing
         let settings = try NodeSettings.program(flags: ["backup-retention": [text], "data-dir": ["d"]], variables: [:])
         #expect(settings.warnings.count == count)
     }
+
+    @Test func intervalOfTheOtherKindOfBackupHasAWarning() throws {
+        var flags: [String: [String]] = ["data-dir": ["d"], "backup-to": ["b"], "backup-interval": ["1min"]]
+        #expect(try NodeSettings.program(flags: flags, variables: [:]).warnings.count == 1)
+        flags["backup-dir"] = ["scheduled"]
+        #expect(try NodeSettings.program(flags: flags, variables: [:]).warnings.isEmpty)
+    }
 }

@@ -67,6 +67,14 @@ package struct NodeSettings: Sendable {
         if let value = values[Setting.backupRetention.name], value.text.hasSuffix("M") {
             settings.warn("The unit M means minutes; write days, such as 30d", ["dqlite.setting": "\(value.name)"])
         }
+        // The two intervals have similar names.
+        if let value = values["backup-interval"], values["backup-to-interval"] == nil,
+            settings.node.backups.directory == nil, settings.node.continuousBackup.location != nil
+        {
+            settings.warn(
+                "This interval applies only to --backup-dir; for the continuous backup, set --backup-to-interval",
+                ["dqlite.setting": "\(value.name)"])
+        }
         settings.node.misspelling = Self.misspelling(in: variables, besides: values)
         try settings.setStart(values)
         try settings.setTLS(values)
