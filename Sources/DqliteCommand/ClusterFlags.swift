@@ -62,6 +62,9 @@ struct ClusterFlags<Members: MembersOption>: ParsableArguments {
         }
         if self.members.isEmpty { self.members = self.file.addresses.map { Addresses(list: [$0]) } }
         guard self.members.isEmpty, needsFile else { return }
+        if path == nil, NodeCommand.environment["DQLITE_MEMBERS"] != nil {
+            throw ValidationError("Commands ignore DQLITE_MEMBERS in the environment; add --members or --settings-file")
+        }
         throw ValidationError(
             path.map { "\(Terminal.safe($0)) names no address of a node; add --members" }
                 ?? "Missing expected argument '--members <members>', or '--settings-file <settings-file>'")

@@ -61,6 +61,7 @@ struct OperatorTests {
             #expect(try await run(members, variable + "verify").status == 0)
             #expect(try await run(members, #""$0" status --settings-file <(cat "$1")"#).status == 0)
             #expect(try await run("DQLITE_WEIGHT=1", flag).errors.contains("names no address"))
+            #expect(try await run("", #"DQLITE_MEMBERS="$2" "$0" status"#).errors.contains("ignore DQLITE_MEMBERS"))
             #expect(try await run("\nDQLITE_MEMBERS=nowhere", flag).errors.contains("settings:2: DQLITE_MEMBERS"))
 
             // The flags override the file, and commands that had worked without it still do.
