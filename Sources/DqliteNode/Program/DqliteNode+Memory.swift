@@ -17,11 +17,11 @@ extension DqliteNode {
     @discardableResult
     public static func limitSQLiteMemory(to size: Int) -> Bool {
         guard Engine.limitMemory(to: size) else { return false }
-        self.isSQLiteLimited.store(true, ordering: .relaxed)
+        self.sqliteLimit.withLock { $0 = size }
         return true
     }
 
-    private static let isSQLiteLimited = Atomic(false)
+    private static let sqliteLimit = Mutex<Int?>(nil)
 
     /// Logs the limits that follow from the cgroup, and warns about limits that have no effect.
     func logMemoryLimits() {
@@ -35,12 +35,20 @@ extension DqliteNode {
                     "dqlite.memory.transaction": "\(Quantity.description(bytes: storage.maximumEntrySize))",
                 ])
         }
+        let processLimit = Self.sqliteLimit.withLock { $0 }
+        if let warning = Self.memoryWarning(for: storage, processLimit: processLimit) { self.logger.warning(warning) }
+    }
+
+    /// Returns a warning if the program has set a limit that the process does not apply.
+    static func memoryWarning(for storage: DqliteNodeConfiguration.Storage, processLimit: Int?) -> Logger.Message? {
         let chosen = storage.chosen
-        let wantsLimit =
-            (chosen.maximumSQLMemory ?? chosen.maximumConnectionMemory ?? chosen.maximumStatementMemory) != nil
-        if wantsLimit, !Self.isSQLiteLimited.load(ordering: .relaxed) {
-            self.logger.warning(
-                "The limits for SQL memory have no effect; call prepareProcess at the program's start")
+        guard let processLimit else {
+            let wantsLimit =
+                (chosen.maximumSQLMemory ?? chosen.maximumConnectionMemory ?? chosen.maximumStatementMemory) != nil
+            guard wantsLimit else { return nil }
+            return "The limits for SQL memory have no effect; call prepareProcess at the program's start"
         }
+        guard let wanted = chosen.maximumSQLMemory, wanted != processLimit else { return nil }
+        return "The process has another limit than maximumSQLMemory; pass the configuration to prepareProcess(for:)"
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import Logging
 import TestSupport
 import TestTraits
 import Testing
@@ -84,6 +85,17 @@ import Testing
             storage.maximumStatementMemory, storage.maximumConnectionMemory, storage.maximumSQLMemory,
             node.limits.requestBytes,
         ].map { $0 >> 20 }
+    }
+
+    @Test func nodeWarnsAboutLimitThatTheProcessLacks() {
+        var storage = DqliteNodeConfiguration.Storage()
+        func warnings() -> [Bool] {
+            let limits: [Int?] = [nil, 1 << 30, 2 << 30]
+            return limits.map { DqliteNode.memoryWarning(for: storage, processLimit: $0) != nil }
+        }
+        #expect(warnings() == [false, false, false])
+        storage.maximumSQLMemory = 2 << 30
+        #expect(warnings() == [true, true, false])
     }
 
     @Test func defaultsFollowLimit() throws {
