@@ -13,6 +13,17 @@ private struct Customer: DqliteRecord {
     static var dqliteColumns: [String] { ["name", "fax"] }
 }
 
+/// The generated row of the columns `time_µs` and `2fa`.
+private struct Login: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["time\u{39c}s", ""] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -44,6 +55,19 @@ private struct Customer: DqliteRecord {
                 try await client.execute(change)
                 try await check(stars, return: nil)
             }
+        }
+    }
+
+    @Test func columnThatBeginsWithADigitTakesNoOtherColumn() async throws {
+        try await Route.socket.with { client, _ in
+            func values(_ sql: String) async throws -> [[Int]?] {
+                try await client.query(DqliteQuery(unsafeSQL: sql)).collect().map { try? $0.decode(Login.self).values }
+            }
+            try await client.execute("CREATE TABLE login AS SELECT 1 AS time_\u{3bc}s, 2 AS fax, 3 AS [2fa]")
+            #expect(try await values("SELECT * FROM login") == [nil])
+            #expect(try await values("SELECT time_\u{3bc}s, fax FROM login") == [[1, 2]])
+            try await client.execute("ALTER TABLE login DROP fax")
+            #expect(try await values("SELECT * FROM login") == [[1, 3]])
         }
     }
 }

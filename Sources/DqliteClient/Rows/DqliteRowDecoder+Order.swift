@@ -30,12 +30,16 @@ extension DqliteRowDecoder {
         let (wanted, found): ([String], [String]) = (own.map(Self.key), names.map(Self.key))
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
-            let others: [Int] = own.indices.prefix(names.count).filter { !isInPlace($0) && !wanted[$0].isEmpty }
+            // A row has an empty name for a column that begins with no letter, such as `2fa`.
+            let others: [Int] = own.indices.prefix(names.count).filter {
+                !isInPlace($0) && (!wanted[$0].isEmpty || found[$0].unicodeScalars.first?.properties.isXIDStart == true)
+            }
             guard let lost = Self.firstUnlisted(of: others, in: columns) else { return nil }
             var error: DqliteDecodingError = self.rejection(of: record)
+            let labels: [String] = own.enumerated().map { $1.isEmpty ? "column\($0 + 1)" : $1 }
             error.reason =
-                "it has the column \"\(names[lost])\" instead of \"\(own[lost])\"; "
-                + "select \(own.joined(separator: ", ")) by these names"
+                "it has the column \"\(names[lost])\" instead of \"\(labels[lost])\"; "
+                + "select \(labels.joined(separator: ", ")) by these names"
             throw error
         }
         let indexes: [Int] = wanted.compactMap { key in found.count { $0 == key } == 1 ? found.firstIndex(of: key) : nil
