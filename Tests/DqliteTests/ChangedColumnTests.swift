@@ -70,4 +70,13 @@ private struct Login: DqliteRecord {
             #expect(try await values("SELECT * FROM login") == [[1, 3]])
         }
     }
+
+    @Test func capitalizedNameMatchesItsColumn() async throws {
+        try await Route.socket.with { client, _ in
+            // The capital of this micro sign is the Greek letter.
+            try await client.execute("CREATE TABLE login AS SELECT 1 AS time_\u{b5}s, 2 AS [2fa]")
+            let rows: [Login] = try await client.records("SELECT * FROM login", as: Login.self).collect()
+            #expect(rows.map(\.values) == [[1, 2]])
+        }
+    }
 }

@@ -80,10 +80,11 @@ extension DqliteRowDecoder {
         }
     }
 
-    /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
+    /// Returns the letters and digits of a name in uppercase, without a suffix as in `id:1` or `id!: i64`.
     private static func key(_ name: String) -> String {
         var key: String = ""
-        for scalar in name.lowercased().unicodeScalars {
+        // The generator capitalizes words. Lowercase alone would not lead back to `µ`, `ı`, or `ß`.
+        for scalar in name.lowercased().uppercased().unicodeScalars {
             if scalar == ":", !key.isEmpty { break }
             if scalar != "_", scalar.properties.isXIDContinue { key.unicodeScalars.append(scalar) }
         }
