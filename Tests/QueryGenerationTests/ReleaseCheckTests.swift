@@ -59,6 +59,14 @@ import Testing
         Change(
             "meaning run", "ALTER TABLE member ADD id",
             "SELECT a.name FROM member, customer a JOIN customer b USING (id)"),
+        Change("meaning run", "ALTER TABLE member ADD fax TEXT", "SELECT count(*) FROM customer NATURAL JOIN member"),
+        Change(
+            "meaning run",
+            """
+            DROP VIEW lonely; CREATE VIEW lonely AS
+            SELECT *, id AS customer_id FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
+            """, "SELECT name FROM lonely NATURAL JOIN member",
+            write: "INSERT INTO customer (name, city) VALUES ('Eve', 'Rome')"),
         Change("fails run", "ALTER TABLE member ADD name TEXT", "SELECT name FROM customer, member"),
         Change("fails run", "ALTER TABLE customer RENAME fax TO phone", select),
         Change(

@@ -60,7 +60,8 @@ struct DeployedStatement {
         let reads: [Access] = try database.accesses(of: (try? database.prepare(named)) == nil ? sql : named).filter {
             $0.kind == .read && !$0.column.isEmpty
         }
-        var texts: [String: SQLText] = [:]
+        // A statement that only counts the rows of a NATURAL join has no access.
+        var texts: [String: SQLText] = ["": sent]
         for context in Set((reads + writes).map(\.context)) {
             texts[context] = database.definition(named: context) ?? sent
         }

@@ -59,6 +59,11 @@ struct SchemaComparison {
                 return "the view \(context) can have other rows"
             }
             // The authorizer does not report the columns of these joins.
+            if isChanged, sql.isWord(1, "VIEW"),
+                after.texts.contains(where: { $0.key != context && $0.value.words.contains("natural") })
+            {
+                return "the view \(context) can change which columns a join compares"
+            }
             if words.contains("natural") || words.contains("using"),
                 let column = self.column(comparedBy: after, in: self.new, missingFrom: self.old)
                     ?? self.column(comparedBy: before, in: self.old, missingFrom: self.new)
