@@ -24,8 +24,8 @@ public struct DqliteConfiguration: Sendable {
     public var node: DqliteNodeConfiguration
     /// The time limit for a call, including all retries. ``DqliteCallOptions`` can override it for a single call.
     public var callTimeout: Duration = .seconds(5)
-    /// How long a planned change of the leader, or a graceful shutdown, waits for the closures of
-    /// ``DqliteDatabase/whileLeading(_:)``. The cluster serves calls in the meantime.
+    /// How long a planned change of the leader, or a graceful shutdown, waits for running jobs, and for the closures
+    /// of ``DqliteDatabase/whileLeading(_:)``. The cluster serves calls in the meantime.
     public var handoverTimeout: Duration = .seconds(4)
     /// The settings of the client. The database replaces the seeds and the name in them. A change of their
     /// `callTimeout` also changes ``callTimeout``. By default, the client accepts the largest row that a node can send,
@@ -34,7 +34,7 @@ public struct DqliteConfiguration: Sendable {
         didSet { if self.client.callTimeout != oldValue.callTimeout { self.callTimeout = self.client.callTimeout } }
     }
     /// How current the data of queries must be. By default, they are linearizable and run on the leader. With
-    /// `.local`, they run on this copy. This is the same setting as in the connections of ``client``.
+    /// `.local`, they run on this instance. This is the same setting as in the connections of ``client``.
     public var readConsistency: DqliteCallOptions.ReadConsistency? {
         get { self.client.connection.readConsistency }
         set { self.client.connection.readConsistency = newValue }

@@ -3,7 +3,7 @@ import DqliteNode
 import ServiceLifecycle
 
 extension DqliteDatabase {
-    /// Runs a closure each time this copy becomes the leader, and cancels it when the leadership ends.
+    /// Runs a closure each time this instance becomes the leader, and cancels it when the leadership ends.
     ///
     /// To work through the rows of a table, use ``runJobs(refreshingEvery:file:line:_:perform:)``, which survives
     /// errors.
@@ -15,12 +15,13 @@ extension DqliteDatabase {
     /// the closure to finish the current result of its live queries. A loop that is still busy after a second stops at
     /// its next `execute` of any DELETE, which commits and then throws an error with the code `cancelled`.
     ///
-    /// After a failure or a freeze, runs on two copies can overlap, so make the work safe to repeat. On one copy, a run
-    /// begins only after the previous one has returned. `docs/background.md` has the details.
+    /// After a failure or a freeze, runs on two instances can overlap, so make the work safe to repeat. On one
+    /// instance, a run begins only after the previous one has returned. `docs/background.md` has the details.
     ///
     /// Returns when the task is canceled, a graceful shutdown begins, or the database stops.
     ///
-    /// - Throws: Any other error of the closure while this copy leads, or that of ``run()`` if the database has failed.
+    /// - Throws: Any other error of the closure while this instance leads, or that of ``run()`` if the database has
+    ///   failed.
     public func whileLeading(_ body: @escaping @Sendable () async throws -> Void) async throws {
         do {
             try await self.waitUntilReady()

@@ -3,13 +3,13 @@ import DqliteNode
 import ServiceLifecycle
 
 extension DqliteDatabase {
-    /// Returns a live query, which runs on this copy.
+    /// Returns a live query, which runs on this instance.
     ///
     /// ```swift
     /// for try await bookmarks in database.observe({ try await $0.recentBookmarks(since: date).collect() }) { … }
     /// ```
-    /// The sequence yields the current result, and a new one whenever a commit on any copy changes the rows that the
-    /// closure reads. `DqliteObservation` describes its guarantees.
+    /// The sequence yields the current result, and a new one whenever a commit on any instance changes the rows that
+    /// the closure reads. `DqliteObservation` describes its guarantees.
     ///
     /// - Parameters:
     ///   - options: The timeout for each query, and for finding a node that can run the queries.
@@ -23,7 +23,7 @@ extension DqliteDatabase {
         self.afterMigrations(self.client.observe(options: options, file: file, line: line, body), options, file, line)
     }
 
-    /// Returns the rows of a query, and new ones whenever a commit on any copy changes them.
+    /// Returns the rows of a query, and new ones whenever a commit on any instance changes them.
     public func observe(
         _ query: DqliteQuery, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) -> DqliteObservation<[DqliteRow]> {

@@ -117,8 +117,8 @@ public final class DqliteDatabase: Service {
         DqliteDatabase(self, client: self.client.reading(consistency))
     }
 
-    /// A token for everything that this copy has written and read so far. A local read with it sees all of that on any
-    /// copy.
+    /// A token for everything that this instance has written and read so far. A local read with it sees all of that on
+    /// any instance.
     public var readToken: DqliteReadToken { self.client.readToken }
 
     /// Applies migrations that the database lacks, after those of the initializer. See

@@ -42,7 +42,7 @@ public struct DqliteCallOptions: Hashable, Sendable {
             ReadConsistency(base: .stale(maximumLag: maximumLag))
         }
 
-        /// The read runs on a nearby copy, and lags by at most a second. See ``local(maximumLag:after:)``.
+        /// The read runs on a nearby replica, and lags by at most a second. See ``local(maximumLag:after:)``.
         public static var local: ReadConsistency { .local() }
 
         /// Returns a setting with which a read runs on the node in the same process, or else on a follower.

@@ -1,8 +1,9 @@
-/// A point in the history of a cluster. It lets a local read on one copy see what another copy has written or read.
+/// A point in the history of a cluster. It lets a local read on one instance see what another instance has written or
+/// read.
 ///
 /// ```swift
 /// let cookie = database.readToken.description
-/// // On any copy:
+/// // On any instance:
 /// let reader = database.reading(.local(after: DqliteReadToken(cookie)))
 /// ```
 /// The text has at most 20 digits. You need not sign it. A forged token, or one from another cluster, only makes the

@@ -1,6 +1,6 @@
 extension DqliteQueryable {
-    /// Runs a transaction whose closure holds no lock. It reads from a nearby copy, and adds its writes to a batch. In
-    /// one round trip, the leader then checks that the reads still have the same results, and commits the writes.
+    /// Runs a transaction whose closure holds no lock. It reads from a nearby replica, and adds its writes to a batch.
+    /// In one round trip, the leader then checks that the reads still have the same results, and commits the writes.
     ///
     /// ```swift
     /// try await database.withOptimisticTransaction { snapshot, writes in
