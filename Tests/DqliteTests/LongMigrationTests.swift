@@ -39,6 +39,22 @@ import Testing
         }
     }
 
+    @Test func waitForTheLockIsNoLongMigration() async throws {
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: "CREATE TABLE t (n)")])
+        try await DqliteTestCluster.withDatabases(nodes: 1) {
+            $0.node.storage.maximumStatementDuration = .seconds(1)
+        } _: { cluster in
+            let main: DqliteDatabase = try cluster.database(1)
+            let opening = try await main.database(named: "shop").write { transaction in
+                try await transaction.execute("CREATE TABLE other (n)")
+                let opening = Task.detached { try await main.database(named: "shop", migrations: migrations) }
+                try await Task.sleep(for: .milliseconds(1500))
+                return opening
+            }
+            try await opening.value.execute("INSERT INTO t VALUES (1)")
+        }
+    }
+
     @Test func reindexBeforeAMigrationFailsOnce() async throws {
         let all: [DqliteMigration] = [
             DqliteMigration("1", sql: "CREATE TABLE t (n UNIQUE COLLATE own); INSERT INTO t VALUES ('a'), ('b')"),

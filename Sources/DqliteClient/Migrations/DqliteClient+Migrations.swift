@@ -146,8 +146,10 @@ extension DqliteClient {
                 self.note(error, session.leader)
                 await session.connection.close()
                 if let name = progress.name, let excess = self.excess(of: name, error, end: end) { throw excess }
+                // The node's limit for statements also ends the wait for the write lock, which has blocked nobody.
+                let mayPass: Bool = error.isTooLong || error.reaction(of: .transaction) != .fail
                 // The next attempt reads which migrations are applied, so it does not matter whether this one was.
-                guard error.reaction(of: .transaction) != .fail, await attempts.pause() else { throw error }
+                guard mayPass, await attempts.pause() else { throw error }
                 progress.wait()
                 return .none
             }

@@ -39,7 +39,7 @@ final class SharedMigrations: Sendable {
             try await client.migrate(job.migrations, within: nil)
         }
         if case .failure = result, Task.isCancelled { return }
-        if case .failure(let error) = result, error.isTooLong {
+        if case .failure(let error) = result, error.code == .invalidMigration, error.isTooLong {
             self.paused.withLock { paused in
                 paused[job] = (error, client.now + .hours(1))
                 guard paused.count > Self.limit, let oldest = paused.min(by: { $0.value.end < $1.value.end }) else {
