@@ -38,8 +38,14 @@
         fileprivate func text(of setting: Setting) -> String? {
             let words: [Substring] = setting.variable.dropFirst("DQLITE_".count).split(separator: "_")
             let capitalized: [String] = words.dropFirst().map { $0.prefix(1) + $0.dropFirst().lowercased() }
-            let key = ConfigKey([words[0].lowercased() + capitalized.joined()])
             let isSecret: Bool = setting.variable.hasSuffix("_SECRET")
+            let text: String? = self.text(of: ConfigKey([words[0].lowercased() + capitalized.joined()]), isSecret)
+            // A provider of variables finds no end of a word after a digit, so `s3Region` is DQLITE_S3REGION for it.
+            guard text == nil, words.dropLast().contains(where: { $0.last?.isNumber == true }) else { return text }
+            return self.text(of: ConfigKey([words.joined(separator: "_").lowercased()]), isSecret)
+        }
+
+        private func text(of key: ConfigKey, _ isSecret: Bool) -> String? {
             // A reader treats a value of another type as missing, so ask for each type.
             if let text = self.string(forKey: key, isSecret: isSecret) { return text }
             if let number = self.int(forKey: key, isSecret: isSecret) { return String(number) }
