@@ -25,8 +25,12 @@ final class TurnTransaction: @unchecked Sendable {
         var request: OutgoingRequest
         let reply: Reply
 
-        /// The SQL if the request is the one that ends the transaction.
-        var ending: String? { self.request.sql.flatMap { $0 == "COMMIT" || $0 == "ROLLBACK" ? $0 : nil } }
+        /// The SQL if the request is the one with which the client ends the transaction. Unlike a statement of the
+        /// closure, whatever its text, that one accepts no early response (rule 6).
+        var ending: String? {
+            guard let sql = self.request.sql, sql == "COMMIT" || sql == "ROLLBACK" else { return nil }
+            return self.request.envelope?.acceptsEarlyResponse == false ? sql : nil
+        }
     }
 
     /// The time that BEGIN must have left when the closure begins on the copy. If BEGIN failed after that, the

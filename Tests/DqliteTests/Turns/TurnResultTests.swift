@@ -189,6 +189,21 @@ struct TurnResultTests {
         }
     }
 
+    @Test func errorAfterAnOwnEndIsTheSameAsOnTheLeader() async throws {
+        try await TurnCluster.with("CREATE TABLE t (n)") { turns in
+            let results = await turns.run(2, on: [turns.follower]) { transaction, number in
+                try await transaction.add(number)
+                try await transaction.execute(number == 0 ? "COMMIT" : "ROLLBACK")
+                throw ProgramError()
+            }
+            let error = #expect(throws: DqliteError.self) { try results[0].get() }
+            #expect(error?.outcome == .unknown && error?.underlyingError is ProgramError)
+            #expect(throws: ProgramError.self) { try results[1].get() }
+            let stored = try await turns.leader.numbers()
+            #expect(stored == [0])
+        }
+    }
+
     /// After the largest rowid, SQLite chooses random ones, so the copy and the leader differ.
     ///
     /// - Returns: Whether the table has the rowid of a closure that has returned it, and of one that has thrown it.
