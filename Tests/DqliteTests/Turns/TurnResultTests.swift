@@ -189,6 +189,17 @@ struct TurnResultTests {
         }
     }
 
+    @Test func smallFramesLetNoClosureRunTwice() async throws {
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = { $0.node.limits.frameSize = 256 << 10 }
+        try await TurnCluster.with("CREATE TABLE t (n)", configure: configure) { turns in
+            let text = String(repeating: "x", count: 100_000)
+            try await turns.run(1, on: [turns.follower]) { transaction, _ in
+                for _ in 0..<4 { try await transaction.execute("INSERT INTO t VALUES (\(text))") }
+            }[0].get()
+            #expect(try await turns.leader.value("SELECT count(*) FROM t", as: Int.self) == 4)
+        }
+    }
+
     @Test func errorAfterAnOwnEndIsTheSameAsOnTheLeader() async throws {
         try await TurnCluster.with("CREATE TABLE t (n)") { turns in
             let results = await turns.run(2, on: [turns.follower]) { transaction, number in

@@ -63,8 +63,12 @@ package struct Caller: Sendable {
         var response = DatabaseResponse(
             features: [
                 .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
-                .turns,
             ])
+        // A ReplayRequest combines up to 1 MiB of requests, and must not fail where each of them would succeed.
+        let limits: DqliteNodeConfiguration.Limits = self.node.limits
+        if min(limits.frameSize, limits.requestBytesPerConnection, limits.requestBytes) >= 2 << 20 {
+            response.features.append(.turns)
+        }
         let configuration = self.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
             return response
