@@ -183,6 +183,21 @@ import Testing
                 == expected.map { _ in true }, "\(check.log.list)")
     }
 
+    @Test(arguments: [
+        ("ALTER TABLE member ADD fax TEXT", ["3_m meaning run"]),
+        ("DROP VIEW pairs; CREATE VIEW pairs AS SELECT count(*) AS n FROM member", ["3_m meaning run"]),
+        ("ALTER TABLE member ADD note TEXT", []),
+    ])
+    func viewThatReadsNoColumnIsChecked(migration: String, keys: [String]) throws {
+        let views: String = """
+            CREATE VIEW pairs AS SELECT count(*) AS n FROM customer NATURAL JOIN member;
+            CREATE VIEW report AS SELECT * FROM pairs;
+            """
+        let check: ReleaseCheck = try ReleaseCheck(
+            self.release([views, migration], "SELECT 1"), against: self.release([views], "SELECT n FROM report"))
+        #expect(check.keys == keys)
+    }
+
     @Test func lineAcceptsOneFindingOfOneMigration() throws {
         let migrations: [String] = [
             "", "CREATE UNIQUE INDEX i ON customer (city)", "CREATE UNIQUE INDEX j ON customer (state)",

@@ -19,7 +19,7 @@ struct DeployedStatement {
         var reads: [Access]
         /// The changes, with those of triggers and foreign keys.
         var writes: [Access]
-        /// The SQL of each ``Access/context``.
+        /// The SQL of each ``Access/context``, and of each view that it names.
         var texts: [String: SQLText]
         /// The data flow, or `nil` if the analysis does not support the statement.
         var flow: DataFlow?
@@ -64,6 +64,17 @@ struct DeployedStatement {
         var texts: [String: SQLText] = ["": sent]
         for context in Set((reads + writes).map(\.context)) {
             texts[context] = database.definition(named: context) ?? sent
+        }
+        // Nor has a view that reads no column. A column with the name of a view at worst causes a needless finding.
+        var views: [String: String] = [:]
+        try database.rows("SELECT name, sql FROM sqlite_schema WHERE type = 'view'") {
+            views[$0.text(0).lowercased()] = $0.text(1)
+        }
+        var words: [String] = texts.values.flatMap(\.words)
+        while let word = words.popLast() {
+            guard texts[word] == nil, let view = views[word].map({ SQLText($0) }) else { continue }
+            texts[word] = view
+            words += view.words
         }
         let values: [Relation.Field] = self.optionalValues.map { Relation.Field(classes: $0 ? .any : .any.notNull) }
         return Meaning(
