@@ -24,6 +24,17 @@ private struct Login: DqliteRecord {
     static var dqliteColumns: [String] { ["time\u{39c}s", ""] }
 }
 
+/// A generated row whose names are equal in uppercase.
+private struct Parcel: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["maße", "masse"] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -77,6 +88,13 @@ private struct Login: DqliteRecord {
             try await client.execute("CREATE TABLE login AS SELECT 1 AS time_\u{b5}s, 2 AS [2fa]")
             let rows: [Login] = try await client.records("SELECT * FROM login", as: Login.self).collect()
             #expect(rows.map(\.values) == [[1, 2]])
+        }
+    }
+
+    @Test func namesThatAreEqualInUppercaseKeepTheirValues() async throws {
+        try await Route.socket.with { client, _ in
+            let rows = try await client.query("SELECT 2 AS masse, 1 AS maße").collect()
+            #expect(try rows.map { try $0.decode(Parcel.self).values } == [[1, 2]])
         }
     }
 }

@@ -30,9 +30,11 @@ extension DqliteRowDecoder {
         let (wanted, found): ([String], [String]) = (own.map(Self.key), names.map(Self.key))
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
-            // A row has an empty name for a column that begins with no letter, such as `2fa`.
-            let others: [Int] = own.indices.prefix(names.count).filter {
-                !isInPlace($0) && (!wanted[$0].isEmpty || found[$0].unicodeScalars.first?.properties.isXIDStart == true)
+            let others: [Int] = own.indices.prefix(names.count).filter { index in
+                // A row has an empty name for a column that begins with no letter, such as `2fa`.
+                if wanted[index].isEmpty { return found[index].unicodeScalars.first?.properties.isXIDStart == true }
+                // The generator capitalizes words, and lowercase does not lead back to `µ`, `ı`, or `ß`.
+                return wanted[index].uppercased() != found[index].uppercased()
             }
             guard let lost = Self.firstUnlisted(of: others, in: columns) else { return nil }
             var error: DqliteDecodingError = self.rejection(of: record)
@@ -80,11 +82,10 @@ extension DqliteRowDecoder {
         }
     }
 
-    /// Returns the letters and digits of a name in uppercase, without a suffix as in `id:1` or `id!: i64`.
+    /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
     private static func key(_ name: String) -> String {
         var key: String = ""
-        // The generator capitalizes words. Lowercase alone would not lead back to `µ`, `ı`, or `ß`.
-        for scalar in name.lowercased().uppercased().unicodeScalars {
+        for scalar in name.lowercased().unicodeScalars {
             if scalar == ":", !key.isEmpty { break }
             if scalar != "_", scalar.properties.isXIDContinue { key.unicodeScalars.append(scalar) }
         }
