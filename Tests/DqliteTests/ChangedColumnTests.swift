@@ -35,6 +35,17 @@ private struct Parcel: DqliteRecord {
     static var dqliteColumns: [String] { ["maße", "masse"] }
 }
 
+/// The row that `defaults: 1` generates for the columns `addr`, `addr:street`, `read_µs`, and `write_µs`.
+private struct Place: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode(), row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["addr", "addrStreet", "read\u{39c}s", "write\u{39c}s"] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -88,6 +99,27 @@ private struct Parcel: DqliteRecord {
             try await client.execute("CREATE TABLE login AS SELECT 1 AS time_\u{b5}s, 2 AS [2fa]")
             let rows: [Login] = try await client.records("SELECT * FROM login", as: Login.self).collect()
             #expect(rows.map(\.values) == [[1, 2]])
+        }
+    }
+
+    @Test func rowFindsColumnsWhoseNamesTheGeneratorHasChanged() async throws {
+        try await Route.socket.with { client, _ in
+            try await client.execute("CREATE TABLE place (addr, [addr:street], read_\u{b5}s, write_\u{b5}s)")
+            try await client.execute("INSERT INTO place VALUES (1, 2, 3, 4)")
+            for list in ["*", "[addr:street], addr, write_\u{b5}s, read_\u{b5}s"] {
+                let rows = try await client.query(DqliteQuery(unsafeSQL: "SELECT \(list) FROM place")).collect()
+                #expect(rows.map { try? $0.decode(Place.self).values } == [[1, 2, 3, 4]], "\(list)")
+            }
+        }
+    }
+
+    @Test(arguments: ["note", "paid?"]) func starListsNoColumn(name: String) async throws {
+        try await Route.socket.with { client, _ in
+            try await client.execute(DqliteQuery(unsafeSQL: "CREATE TABLE note AS SELECT 'Ada' name, 'x' [\(name)]"))
+            for sql in ["SELECT * FROM note", "SELECT note.* FROM [note]"] {
+                let rows = try await client.query(DqliteQuery(unsafeSQL: sql)).collect()
+                #expect(rows.map { try? $0.decode(Customer.self).text } == [nil], "\(sql)")
+            }
         }
     }
 

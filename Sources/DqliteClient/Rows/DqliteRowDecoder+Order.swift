@@ -22,19 +22,17 @@ extension DqliteRowDecoder {
         for record: any DqliteRecord.Type, in columns: DqliteColumns
     ) throws(DqliteDecodingError) -> [Int]? {
         let (own, names): ([String], [String]) = (record.dqliteColumns, columns.names)
-        func isInPlace(_ index: Int) -> Bool {
-            index < min(own.count, names.count)
-                && (own[index] == names[index] || Self.key(own[index]) == Self.key(names[index]))
-        }
-        if own.indices.allSatisfy(isInPlace) { return nil }
-        let (wanted, found): ([String], [String]) = (own.map(Self.key), names.map(Self.key))
+        let isUnchanged: Bool =
+            own.count <= names.count && zip(own, names).allSatisfy { $0 == $1 || Self.key($0) == Self.key($1) }
+        if isUnchanged { return nil }
+        let wanted: [String] = own.map(Self.key)
+        let found: [String] = names.map { Self.key(of: $0, among: wanted) }
+        func isInPlace(_ index: Int) -> Bool { index < min(own.count, names.count) && wanted[index] == found[index] }
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
-            let others: [Int] = own.indices.prefix(names.count).filter { index in
-                // A row has an empty name for a column that begins with no letter, such as `2fa`.
-                if wanted[index].isEmpty { return found[index].unicodeScalars.first?.properties.isXIDStart == true }
-                // The generator capitalizes words, and lowercase does not lead back to `µ`, `ı`, or `ß`.
-                return wanted[index].uppercased() != found[index].uppercased()
+            // A row has an empty name for a column that begins with no letter, such as `2fa`.
+            let others: [Int] = own.indices.prefix(names.count).filter {
+                !isInPlace($0) && (!wanted[$0].isEmpty || found[$0].unicodeScalars.first?.properties.isXIDStart == true)
             }
             guard let lost = Self.firstUnlisted(of: others, in: columns) else { return nil }
             var error: DqliteDecodingError = self.rejection(of: record)
@@ -66,20 +64,35 @@ extension DqliteRowDecoder {
         }
         guard hasStar else { return nil }
         // The `*` may stand for a list in a subquery, or for the columns of VALUES.
-        var written: Set<String> = Set(words)
+        var written: Set<String> = []
         SQLText.withBytes(of: sql) { bytes in
-            for (token, before) in zip(SQLTokens(bytes).dropFirst(), words)
-            where token.kind == .quotedName || token.kind == .string && before == "as" {
-                written.insert(String(decoding: token.unquoted(in: bytes), as: UTF8.self).lowercased())
+            for (index, token) in SQLTokens(bytes).enumerated().dropFirst() {
+                let before: String = words[index - 1]
+                // The name of a table lists no column.
+                if before == "from" || before == "join" || words.dropFirst(index + 1).first == "." { continue }
+                let isQuoted: Bool = token.kind == .quotedName || token.kind == .string && before == "as"
+                written.insert(
+                    isQuoted ? String(decoding: token.unquoted(in: bytes), as: UTF8.self).lowercased() : words[index])
             }
         }
         if written.contains("values") { written.formUnion(columns.names.indices.map { "column\($0 + 1)" }) }
         return indexes.first { index in
             let name: String = columns.names[index]
             // An expression has its text as its name, which can include a comparison that the client has adapted.
-            if name.contains("?") || !name.utf8.allSatisfy(SQLToken.isInWord) && sql.contains(name) { return false }
+            if name.contains("?") && sql.contains("?") { return false }
+            if !name.utf8.allSatisfy(SQLToken.isInWord) && sql.contains(name) { return false }
             return !written.contains(name.prefix { $0 != ":" }.lowercased())
         }
+    }
+
+    /// Returns the key of the property that the generator would derive from a column, or else the column's own key.
+    private static func key(of column: String, among wanted: [String]) -> String {
+        // With `defaults: 1`, the words after a colon belong to the name.
+        let keys: [String] = [Self.key(column.filter { $0 != ":" }), Self.key(column)]
+        if let key = keys.first(where: wanted.contains) { return key }
+        // The generator capitalizes words, and lowercase does not lead back to `µ`, `ı`, or `ß`.
+        let similar: [String] = wanted.filter { own in keys.contains { $0.uppercased() == own.uppercased() } }
+        return similar.count == 1 ? similar[0] : keys[1]
     }
 
     /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
