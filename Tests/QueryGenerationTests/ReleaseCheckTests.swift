@@ -198,6 +198,28 @@ import Testing
         #expect(check.keys == keys)
     }
 
+    @Test(arguments: [
+        ("v", "SELECT DISTINCT city FROM customer", "SELECT DISTINCT city, name FROM customer"),
+        ("v", "SELECT city FROM customer UNION SELECT 'Rome'", "SELECT city, id FROM customer UNION SELECT 'Rome', 0"),
+        ("v", "SELECT city FROM customer", "SELECT city, count(*) AS n FROM customer"),
+        ("v", "SELECT city, id FROM customer ORDER BY 2 LIMIT 1", "SELECT city, name FROM customer ORDER BY 2 LIMIT 1"),
+        ("Übersicht", "SELECT city FROM customer", "SELECT city FROM customer WHERE id > 1"),
+        ("v", "SELECT city FROM customer", "SELECT city, lower(name) AS name FROM customer"),
+        ("v", "SELECT city FROM customer GROUP BY city", "SELECT city, count(*) AS n FROM customer GROUP BY city"),
+    ])
+    func changedViewIsReportedExactlyIfItsRowsDiffer(name: String, old: String, new: String) throws {
+        let (first, query) = ("CREATE VIEW \(name) AS \(old);", "SELECT city FROM \(name)")
+        let second = "DROP VIEW \(name); CREATE VIEW \(name) AS \(new);"
+        let database = Database()
+        try database.replay(Self.schema + Self.rows + first, changingRows: true)
+        try database.run("INSERT INTO customer (name, city) VALUES ('Abe', 'Oslo')")
+        let cities = "(SELECT group_concat(city) FROM \(name))"
+        let before = try #require(database.literal(of: cities))
+        try database.replay(second, changingRows: true)
+        let check = try ReleaseCheck(self.release([first, second], "SELECT 1"), against: self.release([first], query))
+        #expect(check.keys == (database.literal(of: cities) == before ? [] : ["3_m meaning run"]))
+    }
+
     @Test func lineAcceptsOneFindingOfOneMigration() throws {
         let migrations: [String] = [
             "", "CREATE UNIQUE INDEX i ON customer (city)", "CREATE UNIQUE INDEX j ON customer (state)",

@@ -12,10 +12,9 @@ extension Database {
     /// Returns the statement that creates a table, a view, an index, or a trigger, or `nil` if there is none.
     func definition(named name: String) -> SQLText? {
         var definition: SQLText?
-        try? self.rows(
-            "SELECT sql FROM sqlite_schema WHERE sql NOTNULL AND name = \(Schema.quoted(name)) COLLATE NOCASE"
-        ) {
-            definition = SQLText($0.text(0))
+        // Callers may have the name in lowercase, which NOCASE would match only for ASCII.
+        try? self.rows("SELECT name, sql FROM sqlite_schema WHERE sql NOTNULL") {
+            if $0.text(0).lowercased() == name.lowercased() { definition = SQLText($0.text(1)) }
         }
         return definition
     }

@@ -54,7 +54,7 @@ struct SchemaComparison {
                 && self.old.database.definition(named: context)?.words
                     != self.new.database.definition(named: context)?.words
             if isChanged, sql.isWord(1, "VIEW"), let old = self.old.database.definition(named: context),
-                !Self.hasSameRows(sql, as: old)
+                !self.hasSameRows(sql, as: old)
             {
                 return "the view \(context) can have other rows"
             }
@@ -92,17 +92,28 @@ struct SchemaComparison {
         return nil
     }
 
-    /// Compares a view with its earlier definition, apart from the columns of its result.
-    private static func hasSameRows(_ view: SQLText, as old: SQLText) -> Bool {
+    /// Compares a view with its earlier definition, apart from the columns of a result that cannot affect its rows.
+    private func hasSameRows(_ view: SQLText, as old: SQLText) -> Bool {
+        var aggregates: Set<String> = []
+        try? self.new.database.rows("SELECT name FROM pragma_function_list WHERE type <> 's'") {
+            aggregates.insert($0.text(0).lowercased())
+        }
         func clauses(_ sql: SQLText) -> [String] {
-            var (clauses, isInList): ([String], Bool) = ([], true)
-            for (word, depth) in zip(sql.words, sql.depths) {
-                if depth == 0, ["select", "from", "with", "values", "union"].contains(word) {
-                    isInList = word == "select"
-                }
-                if !isInList || depth == 0 && word == "distinct" { clauses.append(word) }
+            let words: [String] = sql.words
+            let hasOrdinal: Bool = zip(words, words.dropFirst()).drop { $0.0 != "by" }.contains {
+                ["by", ","].contains($0) && Int($1) != nil
             }
-            return clauses
+            if hasOrdinal || words.contains(where: ["distinct", "union", "except", "intersect"].contains) {
+                return words
+            }
+            var (clauses, isInList, hasAggregate): ([String], Bool, Bool) = ([], true, false)
+            for (index, (word, depth)) in zip(words, sql.depths).enumerated() {
+                if depth == 0, ["select", "from", "with", "values"].contains(word) { isInList = word == "select" }
+                if !isInList { clauses.append(word) }
+                if isInList, aggregates.contains(word), sql.isSymbol(index + 1, "(") { hasAggregate = true }
+            }
+            // Without groups, an aggregate leaves one row.
+            return clauses + (hasAggregate && !clauses.contains("group") ? ["group"] : [])
         }
         // A view with only `FROM name` can stand in for a renamed table.
         return old.isWord(1, "VIEW") ? clauses(view) == clauses(old) : clauses(view).count == 2
