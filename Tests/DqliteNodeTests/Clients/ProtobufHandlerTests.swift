@@ -14,16 +14,16 @@ import Testing
 
 @Suite(.exclusive) struct ProtobufHandlerTests {
     /// The response to Open. The fake engine has no exactly-once sessions.
-    private static var database: Response.Body {
+    private static var database: Response.Body { self.database(hasTurns: true) }
+
+    private static func database(hasTurns: Bool) -> Response.Body {
         var response = DatabaseResponse()
         (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
-        (response.servesLocalReads, response.features) = (
-            true,
-            [
-                .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
-                .turns,
-            ]
-        )
+        response.servesLocalReads = true
+        response.features = [
+            .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+        ]
+        if hasTurns { response.features.append(.turns) }
         return .database(response)
     }
 
@@ -39,7 +39,10 @@ import Testing
     private func opened(limits: (inout DqliteNodeConfiguration.Limits) -> Void = { _ in }) throws -> HandlerTest {
         let test = try self.connected(limits: limits)
         try test.send(Request(requestID: 1, body: .open(OpenRequest(name: "test"))))
-        #expect(try test.envelopes() == [Response(requestID: 1, body: Self.database)])
+        var chosen = DqliteNodeConfiguration.Limits()
+        limits(&chosen)
+        let database = Self.database(hasTurns: min(chosen.frameSize, chosen.requestBytesPerConnection) >= 2 << 20)
+        #expect(try test.envelopes() == [Response(requestID: 1, body: database)])
         return test
     }
 
