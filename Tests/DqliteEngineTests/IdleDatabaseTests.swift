@@ -61,21 +61,46 @@ import Testing
     @Test func logKeepsExactlyWhatSomeFileLacks() throws {
         let engine = try TestEngine { $0.checkpointIdleLimit = .seconds(3600) }
         try self.create(6, in: engine)
-        var (random, unsaved) = (SeededRandom(seed: 1), [Int: Int]())
-        for number in 0..<6 { unsaved[number] = engine.log.now.entries.count - 5 + number }
+        var random = SeededRandom(seed: 1)
+        // For each database, the indexes of its writes, and the number of those that its file has.
+        var writes = (0..<6).map { [engine.log.now.entries.count - 5 + $0] }
+        var saved = [Int](repeating: 0, count: 6)
+        func isExact() -> Bool {
+            let oldest = zip(writes, saved).compactMap { $0.dropFirst($1).first }.min()
+            let expected = oldest.map { $0 - 1 } ?? engine.log.now.entries.count
+            return engine.engine.oldestSnapshotStart == LogIndex(UInt64(expected))
+        }
         for _ in 0..<sized(60, full: 2000) {
             let number = random.below(6)
             if random.once(in: 2) {
                 try engine.session("\(number)").exec("UPDATE t SET a = a + 1")
-                unsaved[number] = unsaved[number] ?? engine.log.now.entries.count
+                writes[number].append(engine.log.now.entries.count)
             } else {
                 let database = engine.engine.openDatabases[number]
                 database.hastenCheckpoint()
                 self.wait { database.state.withLock { $0.oldestNeeded == nil } }
-                unsaved[number] = nil
+                saved[number] = writes[number].count
             }
-            let expected = unsaved.values.min().map { $0 - 1 } ?? engine.log.now.entries.count
-            #expect(engine.engine.oldestSnapshotStart == LogIndex(UInt64(expected)))
+            if isExact() { continue }
+            // A checkpoint that became due before a write can save it too, so ask the files.
+            self.wait {
+                for number in 0..<6 {
+                    saved[number] = self.valueInFile(of: number, in: engine).map { $0 - number + 1 } ?? 0
+                }
+                return isExact()
+            }
+        }
+    }
+
+    /// Returns the value that plain SQLite reads from a copy of a database's file, or `nil` if it has none yet.
+    private func valueInFile(of number: Int, in engine: TestEngine) -> Int? {
+        try? withTemporaryDirectory { folder in
+            try FileManager.default.copyItem(atPath: "\(engine.directory)/\(number)", toPath: folder + "/copy")
+            let query = RandomStatement(sql: "SELECT a FROM t", returnsRows: true)
+            guard case .rows(let result) = try PlainConnection(path: folder + "/copy").run(query),
+                case .integer(let value) = result.rows[0][0]
+            else { return nil }
+            return Int(value)
         }
     }
 
