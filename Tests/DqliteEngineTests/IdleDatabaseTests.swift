@@ -77,8 +77,11 @@ import Testing
                 writes[number].append(engine.log.now.entries.count)
             } else {
                 let database = engine.engine.openDatabases[number]
-                database.hastenCheckpoint()
-                self.wait { database.state.withLock { $0.oldestNeeded == nil } }
+                // A running checkpoint that lacks the last write absorbs the request, so repeat it, as the node does.
+                self.wait {
+                    database.hastenCheckpoint()
+                    return database.state.withLock { $0.oldestNeeded == nil }
+                }
                 saved[number] = writes[number].count
             }
             if isExact() { continue }
