@@ -204,12 +204,33 @@ import Testing
         ("v", "SELECT city FROM customer", "SELECT city, count(*) AS n FROM customer"),
         ("v", "SELECT city, id FROM customer ORDER BY 2 LIMIT 1", "SELECT city, name FROM customer ORDER BY 2 LIMIT 1"),
         ("Übersicht", "SELECT city FROM customer", "SELECT city FROM customer WHERE id > 1"),
-        ("v", "SELECT city FROM customer", "SELECT city, lower(name) AS name FROM customer"),
-        ("v", "SELECT city FROM customer GROUP BY city", "SELECT city, count(*) AS n FROM customer GROUP BY city"),
+        (
+            "v", "SELECT city FROM customer ORDER BY id LIMIT 1",
+            "SELECT city, -id AS id FROM customer ORDER BY id LIMIT 1"
+        ),
+        ("v", "SELECT city, max(id, 0) AS m FROM customer", "SELECT city, max(id, 0) AS m, count(*) FROM customer"),
+        ("v", "SELECT city FROM customer", "SELECT name AS city FROM customer"),
+        ("v", "SELECT city FROM customer", "select [city] from Customer /* again */"),
     ])
-    func changedViewIsReportedExactlyIfItsRowsDiffer(name: String, old: String, new: String) throws {
-        let (first, query) = ("CREATE VIEW \(name) AS \(old);", "SELECT city FROM \(name)")
-        let second = "DROP VIEW \(name); CREATE VIEW \(name) AS \(new);"
+    func viewWithOtherRowsIsReported(name: String, old: String, new: String) throws {
+        try self.checkCities(
+            of: name, "CREATE VIEW \(name) AS \(old);", "DROP VIEW \(name); CREATE VIEW \(name) AS \(new);")
+    }
+
+    @Test func triggerWithTheNameOfAViewHidesNoChange() throws {
+        let view = "CREATE VIEW v AS SELECT city FROM customer"
+        let trigger = "CREATE TRIGGER v INSTEAD OF INSERT ON v BEGIN SELECT 1; END;"
+        try self.checkCities(of: "v", "\(view); \(trigger)", "DROP VIEW v; \(view) WHERE id > 1; \(trigger)")
+    }
+
+    @Test func tableThatReplacesAViewIsReported() throws {
+        try self.checkCities(
+            of: "v", "CREATE VIEW v AS SELECT city FROM member;", "DROP VIEW v; CREATE TABLE v (city TEXT);")
+    }
+
+    /// Expects a finding exactly if the second migration changes the cities that SQLite returns.
+    private func checkCities(of name: String, _ first: String, _ second: String) throws {
+        let query = "SELECT city FROM \(name)"
         let database = Database()
         try database.replay(Self.schema + Self.rows + first, changingRows: true)
         try database.run("INSERT INTO customer (name, city) VALUES ('Abe', 'Oslo')")

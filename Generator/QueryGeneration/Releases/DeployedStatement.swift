@@ -21,6 +21,8 @@ struct DeployedStatement {
         var writes: [Access]
         /// The SQL of each ``Access/context``, and of each view that it names.
         var texts: [String: SQLText]
+        /// The views that it may use, also through other views and triggers.
+        var views: Set<String>
         /// The data flow, or `nil` if the analysis does not support the statement.
         var flow: DataFlow?
 
@@ -66,19 +68,17 @@ struct DeployedStatement {
             texts[context] = database.definition(named: context) ?? sent
         }
         // Nor has a view that reads no column. A column with the name of a view at worst causes a needless finding.
-        var views: [String: String] = [:]
-        try database.rows("SELECT name, sql FROM sqlite_schema WHERE type = 'view'") {
-            views[$0.text(0).lowercased()] = $0.text(1)
-        }
-        var words: [String] = texts.values.flatMap(\.words)
+        var views: Set<String> = []
+        var words: [String] = texts.values.flatMap(\.words) + reads.map(\.table) + texts.keys
         while let word = words.popLast() {
-            guard texts[word] == nil, let view = views[word].map({ SQLText($0) }) else { continue }
-            texts[word] = view
+            guard let view = version.views[word], views.insert(word).inserted else { continue }
+            // A trigger can have the same name.
+            if texts[word] == nil { texts[word] = view }
             words += view.words
         }
         let values: [Relation.Field] = self.optionalValues.map { Relation.Field(classes: $0 ? .any : .any.notNull) }
         return Meaning(
-            statement: self, reads: reads, writes: writes, texts: texts,
+            statement: self, reads: reads, writes: writes, texts: texts, views: views,
             flow: plain.database.analysisWithoutChecks(of: sql, plain.schema)?.flow(parameters: values))
     }
 }

@@ -47,23 +47,16 @@ struct SchemaComparison {
     }
 
     private func otherMeaning(_ before: Meaning, _ after: Meaning) -> String? {
+        if let view = before.views.union(after.views).sorted().first(where: self.isRedefined) {
+            return "the view \(view) changes, so it can have other rows"
+        }
         for (context, sql) in after.texts.sorted(by: { $0.key < $1.key }) {
             let words: [String] = sql.words
             let isChanged: Bool =
                 !context.isEmpty
                 && self.old.database.definition(named: context)?.words
                     != self.new.database.definition(named: context)?.words
-            if isChanged, sql.isWord(1, "VIEW"), let old = self.old.database.definition(named: context),
-                !self.hasSameRows(sql, as: old)
-            {
-                return "the view \(context) can have other rows"
-            }
             // The authorizer does not report the columns of these joins.
-            if isChanged, sql.isWord(1, "VIEW"),
-                after.texts.contains(where: { $0.key != context && $0.value.words.contains("natural") })
-            {
-                return "the view \(context) can change which columns a join compares"
-            }
             if words.contains("natural") || words.contains("using"),
                 let column = self.column(comparedBy: after, in: self.new, missingFrom: self.old)
                     ?? self.column(comparedBy: before, in: self.old, missingFrom: self.new)
@@ -92,31 +85,12 @@ struct SchemaComparison {
         return nil
     }
 
-    /// Compares a view with its earlier definition, apart from the columns of a result that cannot affect its rows.
-    private func hasSameRows(_ view: SQLText, as old: SQLText) -> Bool {
-        var aggregates: Set<String> = []
-        try? self.new.database.rows("SELECT name FROM pragma_function_list WHERE type <> 's'") {
-            aggregates.insert($0.text(0).lowercased())
-        }
-        func clauses(_ sql: SQLText) -> [String] {
-            let words: [String] = sql.words
-            let hasOrdinal: Bool = zip(words, words.dropFirst()).drop { $0.0 != "by" }.contains {
-                ["by", ","].contains($0) && Int($1) != nil
-            }
-            if hasOrdinal || words.contains(where: ["distinct", "union", "except", "intersect"].contains) {
-                return words
-            }
-            var (clauses, isInList, hasAggregate): ([String], Bool, Bool) = ([], true, false)
-            for (index, (word, depth)) in zip(words, sql.depths).enumerated() {
-                if depth == 0, ["select", "from", "with", "values"].contains(word) { isInList = word == "select" }
-                if !isInList { clauses.append(word) }
-                if isInList, aggregates.contains(word), sql.isSymbol(index + 1, "(") { hasAggregate = true }
-            }
-            // Without groups, an aggregate leaves one row.
-            return clauses + (hasAggregate && !clauses.contains("group") ? ["group"] : [])
-        }
-        // A view with only `FROM name` can stand in for a renamed table.
-        return old.isWord(1, "VIEW") ? clauses(view) == clauses(old) : clauses(view).count == 2
+    /// Returns `true` if a view has another text, or if it and a table replace each other.
+    ///
+    /// Even a new column can change the rows, as with DISTINCT, an aggregate, or an alias that hides a name.
+    private func isRedefined(_ view: String) -> Bool {
+        self.old.views[view]?.words != self.new.views[view]?.words
+            && [self.old, self.new].allSatisfy { $0.database.definition(named: view) != nil }
     }
 
     private func column(comparedBy meaning: Meaning, in own: SchemaVersion, missingFrom other: SchemaVersion) -> Schema

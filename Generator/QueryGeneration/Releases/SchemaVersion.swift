@@ -31,6 +31,8 @@ struct SchemaVersion {
     let database: Database
     /// A copy whose bytecode does not depend on ordinary indexes.
     let plain: Catalog
+    /// The definition of each view, by its name in lowercase.
+    let views: [String: SQLText]
     private(set) var foreignKeys: [ForeignKey] = []
 
     var schema: Schema { self.plain.schema }
@@ -38,13 +40,17 @@ struct SchemaVersion {
 
     init(_ source: Database, _ settings: Configuration) throws(SQLError) {
         let database: Database = try .session(on: source, settings)
-        var views: [String] = []
-        try database.rows("SELECT quote(name) FROM sqlite_schema WHERE type = 'view'") { views.append($0.text(0)) }
-        // The columns of a broken view are unknown.
-        for view in views where (try? database.prepare("SELECT * FROM " + view)) == nil {
-            try database.run("DROP VIEW " + view)
+        var views: [String: SQLText] = [:]
+        var quotedNames: [String] = []
+        try database.rows("SELECT name, sql, quote(name) FROM sqlite_schema WHERE type = 'view'") {
+            views[$0.text(0).lowercased()] = SQLText($0.text(1))
+            quotedNames.append($0.text(2))
         }
-        self.database = database
+        // The columns of a broken view are unknown.
+        for name in quotedNames where (try? database.prepare("SELECT * FROM " + name)) == nil {
+            try database.run("DROP VIEW " + name)
+        }
+        (self.database, self.views) = (database, views)
         self.plain = try Catalog(database: database, schema: Schema(database, types: TypeMap()))
             .withoutIndexes(keepsUnique: true, settings)
         var keys: [ForeignKey] = []
