@@ -113,6 +113,13 @@ private struct Place: DqliteRecord {
         }
     }
 
+    @Test func columnWithAColonDoesNotTakeThePropertyOfAnother() async throws {
+        try await Route.socket.with { client, _ in
+            let rows = try await client.query("SELECT 2 addr_street, 1 [addr:street], 3 read_\u{b5}s, 4 write_\u{b5}s")
+            #expect(try await rows.collect().map { try $0.decode(Place.self).values } == [[1, 2, 3, 4]])
+        }
+    }
+
     @Test(arguments: ["note", "paid?"]) func starListsNoColumn(name: String) async throws {
         try await Route.socket.with { client, _ in
             try await client.execute(DqliteQuery(unsafeSQL: "CREATE TABLE note AS SELECT 'Ada' name, 'x' [\(name)]"))

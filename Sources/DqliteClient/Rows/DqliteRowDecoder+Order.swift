@@ -26,7 +26,7 @@ extension DqliteRowDecoder {
             own.count <= names.count && zip(own, names).allSatisfy { $0 == $1 || Self.key($0) == Self.key($1) }
         if isUnchanged { return nil }
         let wanted: [String] = own.map(Self.key)
-        let found: [String] = names.map { Self.key(of: $0, among: wanted) }
+        let found: [String] = Self.keys(of: names, among: wanted)
         func isInPlace(_ index: Int) -> Bool { index < min(own.count, names.count) && wanted[index] == found[index] }
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
@@ -85,14 +85,19 @@ extension DqliteRowDecoder {
         }
     }
 
-    /// Returns the key of the property that the generator would derive from a column, or else the column's own key.
-    private static func key(of column: String, among wanted: [String]) -> String {
-        // With `defaults: 1`, the words after a colon belong to the name.
-        let keys: [String] = [Self.key(column.filter { $0 != ":" }), Self.key(column)]
-        if let key = keys.first(where: wanted.contains) { return key }
-        // The generator capitalizes words, and lowercase does not lead back to `µ`, `ı`, or `ß`.
-        let similar: [String] = wanted.filter { own in keys.contains { $0.uppercased() == own.uppercased() } }
-        return similar.count == 1 ? similar[0] : keys[1]
+    /// Returns the key of each column. Only if no column has the key of a property, a column that no other property
+    /// needs may get it, provided that the generator would derive the property from that column.
+    private static func keys(of columns: [String], among wanted: [String]) -> [String] {
+        let own: [String] = columns.map(Self.key)
+        let unmatched: [String] = wanted.filter { !own.contains($0) }
+        return zip(columns, own).map { column, key in
+            if wanted.contains(key), own.count(where: { $0 == key }) == 1 { return key }
+            // With `defaults: 1`, the words after a colon belong to the name. The generator also capitalizes words,
+            // and lowercase does not lead back to `µ`, `ı`, or `ß`.
+            let spellings: [String] = [key, Self.key(column.filter { $0 != ":" })].map { $0.uppercased() }
+            let similar: [String] = unmatched.filter { spellings.contains($0.uppercased()) }
+            return similar.count == 1 ? similar[0] : key
+        }
     }
 
     /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
