@@ -55,13 +55,13 @@ import Testing
             "SELECT city FROM customer WHERE city IN (SELECT city FROM member)"),
         Change("meaning run", "ALTER TABLE member ADD fax TEXT", "SELECT name FROM customer NATURAL JOIN member"),
         Change(
-            "meaning run", "DROP VIEW lonely; CREATE VIEW lonely AS SELECT * FROM customer", "SELECT name FROM lonely"),
+            "view lonely", "DROP VIEW lonely; CREATE VIEW lonely AS SELECT * FROM customer", "SELECT name FROM lonely"),
         Change(
             "meaning run", "ALTER TABLE member ADD id",
             "SELECT a.name FROM member, customer a JOIN customer b USING (id)"),
         Change("meaning run", "ALTER TABLE member ADD fax TEXT", "SELECT count(*) FROM customer NATURAL JOIN member"),
         Change(
-            "meaning run",
+            "view lonely",
             """
             DROP VIEW lonely; CREATE VIEW lonely AS
             SELECT *, id AS customer_id FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
@@ -106,7 +106,7 @@ import Testing
             "meaning run", "ALTER TABLE member ADD id",
             "SELECT name FROM customer z WHERE EXISTS (SELECT 1 FROM member z WHERE customer_id = z.id)"),
         Change(
-            "meaning run",
+            "view lonely",
             """
             DROP VIEW lonely; CREATE VIEW lonely AS
             SELECT * FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = name)
@@ -185,7 +185,7 @@ import Testing
 
     @Test(arguments: [
         ("ALTER TABLE member ADD fax TEXT", ["3_m meaning run"]),
-        ("DROP VIEW pairs; CREATE VIEW pairs AS SELECT count(*) AS n FROM member", ["3_m meaning run"]),
+        ("DROP VIEW pairs; CREATE VIEW pairs AS SELECT count(*) AS n FROM member", ["3_m view pairs"]),
         ("ALTER TABLE member ADD note TEXT", []),
     ])
     func viewThatReadsNoColumnIsChecked(migration: String, keys: [String]) throws {
@@ -228,6 +228,25 @@ import Testing
             of: "v", "CREATE VIEW v AS SELECT city FROM member;", "DROP VIEW v; CREATE TABLE v (city TEXT);")
     }
 
+    @Test(arguments: [
+        ("ALTER TABLE member ADD id", ["3_m meaning run"]),
+        ("ALTER TABLE member ADD name", ["3_m meaning run"]),
+        ("DROP VIEW lonely; CREATE VIEW lonely AS SELECT * FROM customer", ["3_m view lonely"]),
+        ("ALTER TABLE member ADD note", []),
+    ])
+    func acceptedViewHidesNoLaterChange(migration: String, keys: [String]) throws {
+        let harmless = """
+            DROP VIEW lonely; CREATE VIEW lonely AS
+            SELECT *, 1 AS one FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
+            """
+        let query = "SELECT fax FROM lonely WHERE EXISTS (SELECT 1 FROM member WHERE member.city = name)"
+        let check = try ReleaseCheck(
+            self.release([harmless, migration], "SELECT 1", "accept: 2_m view lonely"), against: self.release([], query)
+        )
+        #expect(check.keys == ["2_m view lonely"] + keys)
+        #expect(check.log.list.count == keys.count, "\(check.log.list)")
+    }
+
     /// Expects a finding exactly if the second migration changes the cities that SQLite returns.
     private func checkCities(of name: String, _ first: String, _ second: String) throws {
         let query = "SELECT city FROM \(name)"
@@ -238,7 +257,7 @@ import Testing
         let before = try #require(database.literal(of: cities))
         try database.replay(second, changingRows: true)
         let check = try ReleaseCheck(self.release([first, second], "SELECT 1"), against: self.release([first], query))
-        #expect(check.keys == (database.literal(of: cities) == before ? [] : ["3_m meaning run"]))
+        #expect(check.keys == (database.literal(of: cities) == before ? [] : ["3_m view \(name.lowercased())"]))
     }
 
     @Test func lineAcceptsOneFindingOfOneMigration() throws {

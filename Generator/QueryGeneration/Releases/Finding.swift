@@ -3,16 +3,18 @@ struct Finding {
     /// The raw value is the name in a line `accept:`.
     enum Kind: String {
         case edited, removed, order
-        case fails, meaning, null, `enum`, type
+        case fails, meaning, view, null, `enum`, type
         case required, unique, check, reference, lost, replace, copy
     }
 
     var kind: Kind
-    /// The statement, column, or constraint, or an empty string for a whole migration.
+    /// The statement, view, column, or constraint, or an empty string for a whole migration.
     var subject: String = ""
     var problem: String
     /// The names of the deployed statements that it affects.
     var statements: [String] = []
+    /// The new words of a view, which tell one change of it from the next.
+    var definition: [String] = []
 
     /// The safe order of releases.
     var advice: String {
@@ -24,7 +26,8 @@ struct Finding {
                 + "column that goes, and then this change"
         case .meaning:
             "first deploy a release that names the table of each column and the columns of each join, and "
-                + "then this change; give a changed view a new name"
+                + "then this change"
+        case .view: "keep the deployed view, and give the changed one a new name"
         case .null, .enum: "first deploy this change without storing such a value, and store it in a later release"
         case .type: "add a new column instead, and remove the old one in later releases"
         case .required: "first deploy a release that always stores a value, and then this change, or add a default"

@@ -84,7 +84,23 @@ struct ReleaseCheck {
             if let obstacle {
                 self.log.warning(migration.source, 0, "cannot check this migration with sample rows: " + obstacle)
             }
-            previous = try compare()
+            let next: SchemaVersion = try compare()
+            if old.views.contains(where: { $0.value.words != previous.views[$0.key]?.words }) {
+                try self.compareNames(from: previous, to: next)
+            }
+            previous = next
+        }
+    }
+
+    /// Finds the names whose meaning one migration changes. If an earlier migration has changed a view, the deployed
+    /// schema cannot show what the names in its new text meant.
+    private mutating func compareNames(from previous: SchemaVersion, to next: SchemaVersion) throws(SQLError) {
+        let meanings: [DeployedStatement.Meaning] = self.deployed.statements.compactMap {
+            try? $0.meaning(in: previous)
+        }
+        for finding in try SchemaComparison(meanings, [], from: previous, to: next).findings
+        where finding.kind == .meaning {
+            self.report(finding)
         }
     }
 
@@ -135,7 +151,8 @@ struct ReleaseCheck {
     }
 
     private mutating func report(_ finding: Finding) {
-        guard self.seen.insert([finding.kind.rawValue, finding.subject, finding.problem]).inserted else { return }
+        let identity: [String] = [finding.kind.rawValue, finding.subject, finding.problem] + finding.definition
+        guard self.seen.insert(identity).inserted else { return }
         let key: String = [self.place.name, finding.kind.rawValue, finding.subject].filter { !$0.isEmpty }.joined(
             separator: " ")
         self.keys.append(key)

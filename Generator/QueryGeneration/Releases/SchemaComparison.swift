@@ -26,6 +26,7 @@ struct SchemaComparison {
                 self.findings.append(Finding(kind: .fails, subject: name, problem: error.message, statements: [name]))
             }
         }
+        self.compareViews(of: deployed)
         for column in columns { self.compareType(of: column) }
         try self.compareConstraints()
     }
@@ -47,9 +48,6 @@ struct SchemaComparison {
     }
 
     private func otherMeaning(_ before: Meaning, _ after: Meaning) -> String? {
-        if let view = before.views.union(after.views).sorted().first(where: self.isRedefined) {
-            return "the view \(view) changes, so it can have other rows"
-        }
         for (context, sql) in after.texts.sorted(by: { $0.key < $1.key }) {
             let words: [String] = sql.words
             let isChanged: Bool =
@@ -85,12 +83,22 @@ struct SchemaComparison {
         return nil
     }
 
-    /// Returns `true` if a view has another text, or if it and a table replace each other.
+    /// Reports each view that has another text, that replaces a table, or that a table replaces.
     ///
     /// Even a new column can change the rows, as with DISTINCT, an aggregate, or an alias that hides a name.
-    private func isRedefined(_ view: String) -> Bool {
-        self.old.views[view]?.words != self.new.views[view]?.words
-            && [self.old, self.new].allSatisfy { $0.database.definition(named: view) != nil }
+    private mutating func compareViews(of deployed: [Meaning]) {
+        let meanings: [Meaning] = deployed + self.meanings
+        for view in Set(meanings.flatMap(\.views)).sorted() {
+            let words: [String]? = self.new.views[view]?.words
+            guard words != self.old.views[view]?.words,
+                [self.old, self.new].allSatisfy({ $0.database.definition(named: view) != nil })
+            else { continue }
+            let users: Set<String> = Set(meanings.filter { $0.views.contains(view) }.map(\.statement.name))
+            self.findings.append(
+                Finding(
+                    kind: .view, subject: view, problem: "the view \(view) changes, so it can have other rows",
+                    statements: users.sorted(), definition: words ?? []))
+        }
     }
 
     private func column(comparedBy meaning: Meaning, in own: SchemaVersion, missingFrom other: SchemaVersion) -> Schema
