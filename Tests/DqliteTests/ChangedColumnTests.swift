@@ -46,6 +46,17 @@ private struct Place: DqliteRecord {
     static var dqliteColumns: [String] { ["addr", "addrStreet", "read\u{39c}s", "write\u{39c}s"] }
 }
 
+/// The row that `defaults: 1` generates for the columns `addr:street` and `addr_street`.
+private struct Streets: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["addrStreet", "addrStreet"] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -117,6 +128,14 @@ private struct Place: DqliteRecord {
         try await Route.socket.with { client, _ in
             let rows = try await client.query("SELECT 2 addr_street, 1 [addr:street], 3 read_\u{b5}s, 4 write_\u{b5}s")
             #expect(try await rows.collect().map { try $0.decode(Place.self).values } == [[1, 2, 3, 4]])
+        }
+    }
+
+    @Test func twoColumnsMayHaveTheSameKey() async throws {
+        try await Route.socket.with { client, _ in
+            try await client.execute("CREATE TABLE place AS SELECT 1 [addr:street], 2 addr_street")
+            let rows = try await client.query("SELECT * FROM place").collect()
+            #expect(try rows.map { try $0.decode(Streets.self).values } == [[1, 2]])
         }
     }
 

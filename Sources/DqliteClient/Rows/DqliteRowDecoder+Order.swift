@@ -85,11 +85,11 @@ extension DqliteRowDecoder {
         }
     }
 
-    /// Returns the key of each column. Only if no column has the key of a property, a column that no other property
-    /// needs may get it, provided that the generator would derive the property from that column.
+    /// Returns the key of each column. If a property lacks a column with its key, that key goes to a spare column from
+    /// which the generator would derive the property.
     private static func keys(of columns: [String], among wanted: [String]) -> [String] {
         let own: [String] = columns.map(Self.key)
-        let unmatched: [String] = wanted.filter { !own.contains($0) }
+        let unmatched: Set<String> = Set(wanted).filter { key in own.count { $0 == key } < wanted.count { $0 == key } }
         return zip(columns, own).map { column, key in
             if wanted.contains(key), own.count(where: { $0 == key }) == 1 { return key }
             // With `defaults: 1`, the words after a colon belong to the name. The generator also capitalizes words,
