@@ -62,14 +62,16 @@ import Testing
         }
     }
 
-    /// Returns the row of each moment.
+    /// Returns the row of each moment, without repetitions. With a retention of a second, a node stores the same row
+    /// again whenever the test takes 200 ms for its next step.
     private func values(in location: String, _ history: String? = nil) async throws -> [Int] {
         let backup = try await DqliteBackupReader(.init(location: location), cluster: history)
         #expect(try await backup.check() == [])
         var values: [Int] = []
         for moment in backup.timeline {
             try await backup.selecting(moment: moment.number).restore("test", to: location + ".db")
-            values += try PlainSQLite.rows(in: location + ".db", "SELECT n FROM t").compactMap { Int($0) }
+            let rows = try PlainSQLite.rows(in: location + ".db", "SELECT n FROM t").compactMap { Int($0) }
+            if rows != Array(values.suffix(1)) { values += rows }
         }
         return values
     }
@@ -197,7 +199,8 @@ import Testing
             try await self.write(1...1, on: original)
             await original.stop()
             try await self.merge(path + "/b", into: path + "/a")
-            #expect(try await self.allValues(in: path + "/a") == [[0, 1], [0, 101]])
+            let values = try await self.allValues(in: path + "/a")
+            #expect(values == [[0, 1], [0, 101]])
         }
     }
 
