@@ -12,6 +12,8 @@ final class FlakyStorage: DqliteBackupStorage {
         case slow
         /// The storage accepts no object until one is deleted.
         case full
+        /// The storage accepts rounds, but no base, as if large uploads timed out.
+        case refusesBases
 
         private func path(in folder: String) -> String { "\(folder)/storage.\(self.rawValue)" }
 
@@ -32,6 +34,9 @@ final class FlakyStorage: DqliteBackupStorage {
 
     func put(_ name: String, bytes: [UInt8]) async throws {
         if Fault.full.lasts(in: self.folder) { throw HarnessFailure("the storage is full") }
+        if name.contains("/bases/"), Fault.refusesBases.lasts(in: self.folder) {
+            throw HarnessFailure("the storage refuses a base")
+        }
         try await self.perform { try await $0.put(name, bytes: bytes) }
     }
 

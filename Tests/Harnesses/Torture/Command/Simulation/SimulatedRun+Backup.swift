@@ -59,13 +59,25 @@ extension SimulatedRun {
         let backup = try await self.backup()
         let isWhole = try await backup.databases().databases.contains { $0.name == Self.ledger && $0.isCurrent }
         wasWhole = wasWhole || isWhole
-        guard wasWhole, !isWhole else { return }
+        if wasWhole, !isWhole { try await self.checkSomeState(of: Self.ledger, in: backup) }
+    }
+
+    /// Reports a loss unless a restore of the database succeeds, or names an earlier moment.
+    private func checkSomeState(of name: String, in backup: DqliteBackupReader) async throws {
         do {
-            try await backup.restore(Self.ledger, to: self.restored)
+            try await backup.restore(name, to: self.restored)
         } catch let error as DqliteNodeError {
             await self.cluster.count(.lastWholeState)
             guard error.message.contains("no earlier restore point") else { return }
-            self.cluster.report(.lost, "the backup has no state of the ledger anymore: \(error)")
+            self.cluster.report(.lost, "the backup has no state of \(name) anymore: \(error)")
+        }
+    }
+
+    /// Waits until the newest moment has a whole state of a database, or until it has none.
+    private func requireBackup(of name: String, exists: Bool) async {
+        await self.require("the backup does not follow \(name)") {
+            let databases = try await self.backup().databases().databases
+            if databases.contains(where: { $0.name == name && $0.isCurrent }) != exists { throw CancellationError() }
         }
     }
 
@@ -87,6 +99,7 @@ extension SimulatedRun {
             step += 1
             try await self.surviveFullStorage(client, step: step)
         }
+        if self.cluster.plan.retention == .seconds(5) { try await self.surviveRefusedBases(client) }
         for _ in 0...random.below(3) {
             step += 1
             try await self.surviveStops(client, step: step, &random)
@@ -96,20 +109,14 @@ extension SimulatedRun {
     /// The storage is full, but has the objects of a deleted database. It must recover when these expire.
     private func surviveFullStorage(_ client: DqliteClient, step: Int) async throws {
         let name = "spent.db"
-        func requireBackup(has: Bool) async {
-            await self.require("the backup does not follow \(name)") {
-                let databases = try await self.backup().databases().databases
-                if databases.contains(where: { $0.name == name && $0.isCurrent }) != has { throw CancellationError() }
-            }
-        }
         await self.require("a database cannot be created") {
             try await client.database(named: name).execute("CREATE TABLE IF NOT EXISTS t AS SELECT randomblob(200000)")
         }
-        await requireBackup(has: true)
+        await self.requireBackup(of: name, exists: true)
         await self.require("a database cannot be deleted") {
             if try await client.databaseNames().contains(name) { try await client.deleteDatabase(named: name) }
         }
-        await requireBackup(has: false)
+        await self.requireBackup(of: name, exists: false)
         self.cluster.trace("the storage of the backup is full from now on")
         try FlakyStorage.Fault.full.begin(in: self.cluster.directory)
         await self.require("the ledger cannot be written") { try await self.commit(step, client) }
@@ -119,6 +126,25 @@ extension SimulatedRun {
         // The program `dqlite` uses the directory itself, which is never full.
         if !FlakyStorage.Fault.full.lasts(in: self.cluster.directory) { await self.cluster.count(.fullStorage) }
         FlakyStorage.Fault.full.end(in: self.cluster.directory)
+    }
+
+    /// A database grows so much that it needs a base, which fails for longer than the retention period. Its last whole
+    /// state must stay.
+    private func surviveRefusedBases(_ client: DqliteClient) async throws {
+        let name: String = "grown.db"
+        await self.require("a database cannot be created") {
+            try await client.database(named: name).execute("CREATE TABLE IF NOT EXISTS t AS SELECT x'00' AS bytes")
+        }
+        await self.requireBackup(of: name, exists: true)
+        self.cluster.trace("the storage of the backup refuses bases from now on")
+        try FlakyStorage.Fault.refusesBases.begin(in: self.cluster.directory)
+        await self.require("a database cannot grow") {
+            try await client.database(named: name).execute("UPDATE t SET bytes = zeroblob(600000)")
+        }
+        await pause(self.cluster.plan.retention * 6)
+        await self.require("the backup cannot be read") { try await self.checkSomeState(of: name, in: self.backup()) }
+        FlakyStorage.Fault.refusesBases.end(in: self.cluster.directory)
+        await self.requireBackup(of: name, exists: true)
     }
 
     /// All nodes stop in some order, right after a write. The backup must have it, unless one says otherwise.

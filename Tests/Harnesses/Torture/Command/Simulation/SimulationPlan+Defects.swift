@@ -23,9 +23,10 @@ extension SimulationPlan {
         ) { $0.loads.contains(.sql) },
         Self.defects("takesAnyCommitAsProof", "provesOnlySomeErrors") { $0.loads.contains(.sql) && $0.has(.lag) },
         Self.defects("hidesLostSession") { $0.loads.contains(.sql) && $0.has(.disk) },
-        Self.defects(
-            "selectsByClock", "expiresByClock", "deletesLastState", "deletesOnlyAfterWrites", "storesOnlyAsLeader"
-        ) { $0.ordeals == [.badDaysOfBackup] },
+        Self.defects("selectsByClock", "expiresByClock", "deletesOnlyAfterWrites", "storesOnlyAsLeader") {
+            $0.ordeals == [.badDaysOfBackup]
+        },
+        Self.defects("deletesLastState") { $0.ordeals == [.badDaysOfBackup] && $0.retention == .seconds(5) },
         Self.defects("ignoresFailedRead") { $0.has(.failingReads) },
         Self.defects("ignoresFailedWrite") { $0.has(.failingWrites) },
         Self.defects("repeatsFailedSync") { $0.has(.failingSyncs) && $0.loads.contains(.marks) },
