@@ -124,6 +124,10 @@ struct DeprecatedFieldTests {
 
     @Test(arguments: [false, true]) func bothFormsAwaitAChange(isOld: Bool) async throws {
         try await self.withDatabase { connection, _ in
+            // A node responds to a write before it wakes the waiting sessions, so the last one must not concern `t`.
+            for sql in ["CREATE TABLE other (a)", "INSERT INTO other VALUES (1)"] {
+                _ = try await Self.ask(ExecSQLRequest(sql: sql), connection)
+            }
             var request = Request(requestID: 5, sessionID: 1, readConsistency: .stale)
             (request.holdsSnapshot, request.body) = (true, .querySQL(QuerySQLRequest(sql: "SELECT * FROM t")))
             _ = try await Self.response(to: request, on: connection)
