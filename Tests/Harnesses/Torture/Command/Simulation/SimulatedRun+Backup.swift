@@ -11,8 +11,9 @@ extension SimulatedRun {
 
     var restored: String { self.cluster.directory + "/restored.db" }
 
-    /// A deletion that has failed is repeated after 30 intervals, and can fail again.
-    private var timeToDelete: Duration { self.cluster.plan.backupInterval * 130 }
+    /// A deletion that has failed is repeated after 30 intervals. It needs a dozen requests, each of which can fail, so
+    /// allow ten attempts.
+    private var timeToDelete: Duration { self.cluster.plan.backupInterval * 310 }
 
     private func backup() async throws -> DqliteBackupReader {
         // The very first round can arrive after the next leader has begun another history.
