@@ -45,6 +45,16 @@ import TortureChecks
         #expect(self.kinds(self.first, self.unit(2, at: time, (Self.read, Self.value(value)))).first == kind)
     }
 
+    @Test func liveQueryHasOneStateFromItsFirstSuccessfulRead() {
+        let missing = SQLRequest.query(SQLStatement(.read, "SELECT * FROM other"))
+        let error = SQLResponse.error(code: 1, message: "no such table: other")
+        var late = self.unit(2, at: 5, (missing, error), (Self.read, Self.value(1)))
+        var mixed = self.unit(2, at: 5, (Self.read, Self.value(0)), (Self.read, Self.value(1)))
+        (late.beginsImplicitly, mixed.beginsImplicitly) = (true, true)
+        #expect(self.kinds(self.first, late) == [])
+        #expect(self.kinds(self.first, mixed) == [.answer])
+    }
+
     @Test func readMustNotGoBackward() {
         let early = self.unit(2, at: 12, (Self.read, Self.value(1)))
         #expect(self.kinds(self.first, early, self.unit(3, at: 14, (Self.read, Self.value(0)))) == [.stale])

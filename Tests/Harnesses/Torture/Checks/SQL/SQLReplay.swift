@@ -21,6 +21,7 @@ struct SQLReplay {
             }
             self.endTransaction()
         }
+        if unit.beginsImplicitly { self.connection.require("BEGIN") }
         let mayWrite = unit.calls.contains { $0.request.kind == .write || $0.request.kind == .mark }
         for (index, call) in unit.calls.enumerated() {
             var runs = !skipped.contains(index)

@@ -184,6 +184,8 @@ package struct SQLUnit: Hashable, Sendable, CustomStringConvertible {
     package var client: Int?
     package var staleness: Staleness?
     package var acceptsEarlyResponses = false
+    /// Whether the node runs BEGIN before the first call, as for a live query.
+    package var beginsImplicitly: Bool = false
     /// How it was sent, for reports.
     package var route = ""
     /// At least one call.

@@ -62,7 +62,7 @@ extension SQLSender {
         while !Task.isCancelled {
             do {
                 for try await var unit in units {
-                    (unit.client, unit.route) = (nil, "of a live query")
+                    (unit.client, unit.route, unit.beginsImplicitly) = (nil, "of a live query", true)
                     unit.staleness = SQLUnit.Staleness(maximumLag: .seconds(1) * self.round.workload.clockError)
                     self.round.record(unit)
                     receive(unit.calls.map(\.response))
