@@ -57,6 +57,17 @@ private struct Streets: DqliteRecord {
     static var dqliteColumns: [String] { ["addrStreet", "addrStreet"] }
 }
 
+/// The row that `defaults: 1` generates for the columns `addr:street` and `addr:city`.
+private struct Address: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["addrStreet", "addrCity"] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -128,6 +139,13 @@ private struct Streets: DqliteRecord {
         try await Route.socket.with { client, _ in
             let rows = try await client.query("SELECT 2 addr_street, 1 [addr:street], 3 read_\u{b5}s, 4 write_\u{b5}s")
             #expect(try await rows.collect().map { try $0.decode(Place.self).values } == [[1, 2, 3, 4]])
+        }
+    }
+
+    @Test func rowRefusesTwoColumnsForOneProperty() async throws {
+        try await Route.socket.with { client, _ in
+            let rows = try await client.query("SELECT 1 [addr:street], 2 [addr:city], 3 addr_street").collect()
+            #expect(rows.map { try? $0.decode(Address.self).values } == [nil])
         }
     }
 

@@ -90,11 +90,15 @@ extension DqliteRowDecoder {
     private static func keys(of columns: [String], among wanted: [String]) -> [String] {
         let own: [String] = columns.map(Self.key)
         let unmatched: Set<String> = Set(wanted).filter { key in own.count { $0 == key } < wanted.count { $0 == key } }
-        return zip(columns, own).map { column, key in
+        let joined: [String] = columns.map { Self.key($0.filter { $0 != ":" }) }
+        // If two columns fit one property, derived keys must not complete a row that would otherwise be refused.
+        let matched: Set<String> = Set(wanted).subtracting(unmatched)
+        if zip(own, joined).contains(where: { !wanted.contains($0) && matched.contains($1) }) { return own }
+        return zip(own, joined).map { key, joinedKey in
             if wanted.contains(key), own.count(where: { $0 == key }) == 1 { return key }
             // With `defaults: 1`, the words after a colon belong to the name. The generator also capitalizes words,
             // and lowercase does not lead back to `µ`, `ı`, or `ß`.
-            let spellings: [String] = [key, Self.key(column.filter { $0 != ":" })].map { $0.uppercased() }
+            let spellings: [String] = [key, joinedKey].map { $0.uppercased() }
             let similar: [String] = unmatched.filter { spellings.contains($0.uppercased()) }
             return similar.count == 1 ? similar[0] : key
         }
