@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Measures what the continuous backup costs for inserts with a UUID key, three indexes, and English text, into 200 MB.
 
-Usage: backup.py size DQLITE RELEASED [ROWS]
+Usage: backup.py size DQLITE [RELEASED] [ROWS]
        backup.py rate DQLITE [ROUNDS] [SECONDS]
        backup.py traffic DQLITE
 
-`size` compares the stored bytes with those of another program, and needs 4 GB of disk space. Each restore point has 200
-rows, as at 20 inserts per second. `rate` lets 16 clients insert into three nodes, with and without the backup.
-`traffic` counts the bytes between three nodes, for 20 inserts per second.
+`size` counts the stored bytes, also those of another program if you name one, and needs 4 GB of disk space. Each
+restore point has 200 rows, as at 20 inserts per second. `rate` lets 16 clients insert into three nodes, with and
+without the backup. `traffic` counts the bytes between three nodes, for 20 inserts per second.
 """
 
 import contextlib
@@ -95,11 +95,13 @@ def stored_sizes(dqlite: str, source: pathlib.Path, marks: list[int]) -> list[in
         return sizes
 
 
-def compare_size(source: pathlib.Path, dqlite: str, released: str, rows: str = "72000") -> None:
+def compare_size(source: pathlib.Path, dqlite: str, released: str | None = None, rows: str = "72000") -> None:
     marks = sorted({max(1, int(rows) // share // ROWS_PER_POINT) * ROWS_PER_POINT for share in (10, 2, 1)})
-    ours, theirs = (stored_sizes(program, source, marks) for program in (dqlite, released))
+    ours = stored_sizes(dqlite, source, marks)
+    theirs = stored_sizes(released, source, marks) if released else [None] * len(marks)
     for count, new, old in zip(marks, ours, theirs, strict=True):
-        print(f"After {count:6} inserts: {new / 1e6:6.0f} MB instead of {old / 1e6:6.0f} MB, or {new / old:.2f}")
+        comparison = f" instead of {old / 1e6:6.0f} MB, or {new / old:.2f}" if old else ""
+        print(f"After {count:6} inserts: {new / 1e6:6.0f} MB{comparison}")
 
 
 def inserts_per_second(cluster: Cluster, numbers: "itertools.count[int]", seconds: float) -> float:
@@ -153,7 +155,7 @@ def count_traffic(source: pathlib.Path, dqlite: str) -> None:
 
 
 def main(arguments: list[str]) -> None:
-    steps = {"size": (compare_size, 3, 4), "rate": (compare_rate, 2, 4), "traffic": (count_traffic, 2, 2)}
+    steps = {"size": (compare_size, 2, 4), "rate": (compare_rate, 2, 4), "traffic": (count_traffic, 2, 2)}
     step, fewest, most = steps.get(arguments[0] if arguments else "", (None, 0, 0))
     if not step or not fewest <= len(arguments) <= most:
         sys.exit(__doc__)
