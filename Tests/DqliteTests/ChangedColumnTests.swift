@@ -68,6 +68,17 @@ private struct Address: DqliteRecord {
     static var dqliteColumns: [String] { ["addrStreet", "addrCity"] }
 }
 
+/// The row that `defaults: 1` generates for the columns `id` and `addr:street`.
+private struct Shop: DqliteRecord {
+    var values: [Int]
+
+    init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
+        self.values = try [row.decode(), row.decode()]
+    }
+
+    static var dqliteColumns: [String] { ["id", "addrStreet"] }
+}
+
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ChangedColumnTests {
     @Test(arguments: Route.writing) func rowTakesNoOtherColumnForADroppedOne(route: Route) async throws {
         try await route.with { client, _ in
@@ -146,6 +157,27 @@ private struct Address: DqliteRecord {
         try await Route.socket.with { client, _ in
             let rows = try await client.query("SELECT 1 [addr:street], 2 [addr:city], 3 addr_street").collect()
             #expect(rows.map { try? $0.decode(Address.self).values } == [nil])
+        }
+    }
+
+    @Test func newColumnDoesNotTakeThePropertyOfAColumnWithAColon() async throws {
+        try await Route.socket.with { client, _ in
+            func values() async throws -> [[Int]?] {
+                try await client.query("SELECT * FROM shop").collect().map { try? $0.decode(Shop.self).values }
+            }
+            try await client.execute("CREATE TABLE shop AS SELECT 1 id, 2 [addr:street]")
+            #expect(try await values() == [[1, 2]])
+            try await client.execute("ALTER TABLE shop ADD addr_street DEFAULT 3")
+            #expect(try await values() == [nil])
+        }
+    }
+
+    @Test func newColumnWithAColonDoesNotTakeThePropertyOfADroppedOne() async throws {
+        try await Route.socket.with { client, _ in
+            try await client.execute("CREATE TABLE place AS SELECT 1 addr, 2 [addr:street], 3 read_µs, 4 write_µs")
+            try await client.execute("ALTER TABLE place DROP addr; ALTER TABLE place ADD [addr:city] DEFAULT 5")
+            let rows = try await client.query("SELECT * FROM place").collect()
+            #expect(rows.map { try? $0.decode(Place.self).values } == [nil])
         }
     }
 

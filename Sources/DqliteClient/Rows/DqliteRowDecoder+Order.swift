@@ -27,6 +27,14 @@ extension DqliteRowDecoder {
         if isUnchanged { return nil }
         let wanted: [String] = own.map(Self.key)
         let found: [String] = Self.keys(of: names, among: wanted)
+        // A row does not know whether its `addrStreet` stands for `addr:street` or for `addr_street`.
+        for (name, key) in zip(names, found) where !wanted.contains(key) {
+            let joined: String = Self.joinedKey(name)
+            guard wanted.contains(joined), let rival = found.firstIndex(of: joined) else { continue }
+            var error: DqliteDecodingError = self.rejection(of: record)
+            error.reason = "the columns \"\(name)\" and \"\(names[rival])\" fit the same property; select only one"
+            throw error
+        }
         func isInPlace(_ index: Int) -> Bool { index < min(own.count, names.count) && wanted[index] == found[index] }
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
@@ -90,18 +98,21 @@ extension DqliteRowDecoder {
     private static func keys(of columns: [String], among wanted: [String]) -> [String] {
         let own: [String] = columns.map(Self.key)
         let unmatched: Set<String> = Set(wanted).filter { key in own.count { $0 == key } < wanted.count { $0 == key } }
-        let joined: [String] = columns.map { Self.key($0.filter { $0 != ":" }) }
-        // If two columns fit one property, derived keys must not complete a row that would otherwise be refused.
-        let matched: Set<String> = Set(wanted).subtracting(unmatched)
-        if zip(own, joined).contains(where: { !wanted.contains($0) && matched.contains($1) }) { return own }
-        return zip(own, joined).map { key, joinedKey in
+        let found: [String] = zip(columns, own).map { column, key in
             if wanted.contains(key), own.count(where: { $0 == key }) == 1 { return key }
-            // With `defaults: 1`, the words after a colon belong to the name. The generator also capitalizes words,
-            // and lowercase does not lead back to `µ`, `ı`, or `ß`.
-            let spellings: [String] = [key, joinedKey].map { $0.uppercased() }
+            // The generator capitalizes words, and lowercase does not lead back to `µ`, `ı`, or `ß`.
+            let spellings: [String] = [key, Self.joinedKey(column)].map { $0.uppercased() }
             let similar: [String] = unmatched.filter { spellings.contains($0.uppercased()) }
             return similar.count == 1 ? similar[0] : key
         }
+        // If `name:en` has a property of its own, `name:de` is no other spelling of `name` either.
+        let prefixes: Set<String> = Set(own.indices.filter { found[$0] != own[$0] }.map { own[$0] })
+        return zip(columns, found).map { column, key in prefixes.contains(key) && column.contains(":") ? column : key }
+    }
+
+    /// Returns the key of a name with `defaults: 1`, where the words after a colon belong to the name.
+    private static func joinedKey(_ name: String) -> String {
+        Self.key(name.filter { $0 != ":" })
     }
 
     /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
