@@ -247,6 +247,26 @@ import Testing
         #expect(check.log.list.count == keys.count, "\(check.log.list)")
     }
 
+    @Test func acceptedMeaningHidesNoLaterChange() throws {
+        let query = "SELECT fax FROM customer WHERE EXISTS (SELECT 1 FROM member WHERE customer_id = id AND name > '')"
+        let migrations = ["ALTER TABLE member ADD id", "ALTER TABLE member ADD name", "ALTER TABLE member ADD note"]
+        let check = try ReleaseCheck(
+            self.release(migrations, "SELECT 1", "accept: 2_m meaning run"), against: self.release([], query))
+        #expect(check.keys == ["2_m meaning run", "3_m meaning run"])
+    }
+
+    @Test func acceptedViewInThePlaceOfATableHidesNoLaterChange() throws {
+        let table = "CREATE TABLE idle AS SELECT name FROM lonely"
+        let view = """
+            DROP TABLE idle; CREATE VIEW idle AS
+            SELECT name FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
+            """
+        let check = try ReleaseCheck(
+            self.release([table, view, "ALTER TABLE member ADD id"], "SELECT 1", "accept: 3_m view idle"),
+            against: self.release([table], "SELECT name FROM idle"))
+        #expect(check.keys.suffix(2) == ["3_m view idle", "4_m meaning run"])
+    }
+
     /// Expects a finding exactly if the second migration changes the cities that SQLite returns.
     private func checkCities(of name: String, _ first: String, _ second: String) throws {
         let query = "SELECT city FROM \(name)"

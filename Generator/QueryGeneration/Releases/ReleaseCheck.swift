@@ -63,7 +63,7 @@ struct ReleaseCheck {
             _ = try compare()
             return
         }
-        for migration in pending {
+        for (index, migration) in pending.enumerated() {
             self.place = (migration.name, migration.source)
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)
@@ -85,15 +85,13 @@ struct ReleaseCheck {
                 self.log.warning(migration.source, 0, "cannot check this migration with sample rows: " + obstacle)
             }
             let next: SchemaVersion = try compare()
-            if old.views.contains(where: { $0.value.words != previous.views[$0.key]?.words }) {
-                try self.compareNames(from: previous, to: next)
-            }
+            if index > 0 { try self.compareNames(from: previous, to: next) }
             previous = next
         }
     }
 
-    /// Finds the names whose meaning one migration changes. If an earlier migration has changed a view, the deployed
-    /// schema cannot show what the names in its new text meant.
+    /// Finds the names whose meaning one migration changes. A comparison with the deployed schema misses those in a
+    /// new view, and those behind the finding of an earlier migration.
     private mutating func compareNames(from previous: SchemaVersion, to next: SchemaVersion) throws(SQLError) {
         let meanings: [DeployedStatement.Meaning] = self.deployed.statements.compactMap {
             try? $0.meaning(in: previous)
