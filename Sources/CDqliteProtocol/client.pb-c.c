@@ -1942,6 +1942,96 @@ void   dqlite__statement_end__free_unpacked
   assert(message->base.descriptor == &dqlite__statement_end__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__session_state__init
+                     (Dqlite__SessionState         *message)
+{
+  static const Dqlite__SessionState init_value = DQLITE__SESSION_STATE__INIT;
+  *message = init_value;
+}
+size_t dqlite__session_state__get_packed_size
+                     (const Dqlite__SessionState *message)
+{
+  assert(message->base.descriptor == &dqlite__session_state__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__session_state__pack
+                     (const Dqlite__SessionState *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__session_state__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__session_state__pack_to_buffer
+                     (const Dqlite__SessionState *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__session_state__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__SessionState *
+       dqlite__session_state__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__SessionState *)
+     protobuf_c_message_unpack (&dqlite__session_state__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__session_state__free_unpacked
+                     (Dqlite__SessionState *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__session_state__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__resume_session_request__init
+                     (Dqlite__ResumeSessionRequest         *message)
+{
+  static const Dqlite__ResumeSessionRequest init_value = DQLITE__RESUME_SESSION_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__resume_session_request__get_packed_size
+                     (const Dqlite__ResumeSessionRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__resume_session_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__resume_session_request__pack
+                     (const Dqlite__ResumeSessionRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__resume_session_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__resume_session_request__pack_to_buffer
+                     (const Dqlite__ResumeSessionRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__resume_session_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ResumeSessionRequest *
+       dqlite__resume_session_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ResumeSessionRequest *)
+     protobuf_c_message_unpack (&dqlite__resume_session_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__resume_session_request__free_unpacked
+                     (Dqlite__ResumeSessionRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__resume_session_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__server_response__init
                      (Dqlite__ServerResponse         *message)
 {
@@ -5590,7 +5680,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   (ProtobufCMessageInit) dqlite__failure_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__statement_end__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__statement_end__field_descriptors[6] =
 {
   {
     "in_transaction",
@@ -5652,6 +5742,18 @@ static const ProtobufCFieldDescriptor dqlite__statement_end__field_descriptors[5
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "session",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__StatementEnd, optional_session_case),
+    offsetof(Dqlite__StatementEnd, session),
+    &dqlite__session_state__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__statement_end__field_indices_by_name[] = {
   2,   /* field[2] = changes_rows */
@@ -5659,11 +5761,12 @@ static const unsigned dqlite__statement_end__field_indices_by_name[] = {
   0,   /* field[0] = in_transaction */
   3,   /* field[3] = last_insert_rowid */
   4,   /* field[4] = rows_affected */
+  5,   /* field[5] = session */
 };
 static const ProtobufCIntRange dqlite__statement_end__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__statement_end__descriptor =
 {
@@ -5673,11 +5776,126 @@ const ProtobufCMessageDescriptor dqlite__statement_end__descriptor =
   "Dqlite__StatementEnd",
   "dqlite",
   sizeof(Dqlite__StatementEnd),
-  5,
+  6,
   dqlite__statement_end__field_descriptors,
   dqlite__statement_end__field_indices_by_name,
   1,  dqlite__statement_end__number_ranges,
   (ProtobufCMessageInit) dqlite__statement_end__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__session_state__field_descriptors[4] =
+{
+  {
+    "version",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionState, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_insert_rowid",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionState, last_insert_rowid),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "changes",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionState, changes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "total_changes",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionState, total_changes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__session_state__field_indices_by_name[] = {
+  2,   /* field[2] = changes */
+  1,   /* field[1] = last_insert_rowid */
+  3,   /* field[3] = total_changes */
+  0,   /* field[0] = version */
+};
+static const ProtobufCIntRange dqlite__session_state__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor dqlite__session_state__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.SessionState",
+  "SessionState",
+  "Dqlite__SessionState",
+  "dqlite",
+  sizeof(Dqlite__SessionState),
+  4,
+  dqlite__session_state__field_descriptors,
+  dqlite__session_state__field_indices_by_name,
+  1,  dqlite__session_state__number_ranges,
+  (ProtobufCMessageInit) dqlite__session_state__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__resume_session_request__field_descriptors[1] =
+{
+  {
+    "state",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ResumeSessionRequest, state),
+    &dqlite__session_state__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__resume_session_request__field_indices_by_name[] = {
+  0,   /* field[0] = state */
+};
+static const ProtobufCIntRange dqlite__resume_session_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor dqlite__resume_session_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ResumeSessionRequest",
+  "ResumeSessionRequest",
+  "Dqlite__ResumeSessionRequest",
+  "dqlite",
+  sizeof(Dqlite__ResumeSessionRequest),
+  1,
+  dqlite__resume_session_request__field_descriptors,
+  dqlite__resume_session_request__field_indices_by_name,
+  1,  dqlite__resume_session_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__resume_session_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__server_response__field_descriptors[2] =
@@ -7844,7 +8062,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   (ProtobufCMessageInit) dqlite__database_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__statement_response__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__statement_response__field_descriptors[5] =
 {
   {
     "database_id",
@@ -7894,9 +8112,22 @@ static const ProtobufCFieldDescriptor dqlite__statement_response__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "end",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__StatementResponse, optional_end_case),
+    offsetof(Dqlite__StatementResponse, end),
+    &dqlite__statement_end__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__statement_response__field_indices_by_name[] = {
   0,   /* field[0] = database_id */
+  4,   /* field[4] = end */
   2,   /* field[2] = parameter_count */
   1,   /* field[1] = statement_id */
   3,   /* field[3] = tail_offset */
@@ -7904,7 +8135,7 @@ static const unsigned dqlite__statement_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__statement_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__statement_response__descriptor =
 {
@@ -7914,7 +8145,7 @@ const ProtobufCMessageDescriptor dqlite__statement_response__descriptor =
   "Dqlite__StatementResponse",
   "dqlite",
   sizeof(Dqlite__StatementResponse),
-  4,
+  5,
   dqlite__statement_response__field_descriptors,
   dqlite__statement_response__field_indices_by_name,
   1,  dqlite__statement_response__number_ranges,
@@ -8341,7 +8572,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[9] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[10] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -8352,11 +8583,12 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[9] =
   { "FEATURE_NAMED_SESSIONS", "DQLITE__FEATURE__FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_CHECKED_READS", "DQLITE__FEATURE__FEATURE_CHECKED_READS", 7 },
   { "FEATURE_TURNS", "DQLITE__FEATURE__FEATURE_TURNS", 8 },
+  { "FEATURE_SESSION_STATE", "DQLITE__FEATURE__FEATURE_SESSION_STATE", 9 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 9}
+{0, 0},{0, 10}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[9] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[10] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
@@ -8364,6 +8596,7 @@ static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[9] =
   { "FEATURE_LOCAL_READS", 2 },
   { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
+  { "FEATURE_SESSION_STATE", 9 },
   { "FEATURE_SHARED_CONNECTIONS", 1 },
   { "FEATURE_TURNS", 8 },
   { "FEATURE_UNSPECIFIED", 0 },
@@ -8375,9 +8608,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  9,
+  10,
   dqlite__feature__enum_values_by_number,
-  9,
+  10,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -412,7 +412,7 @@ void   dqlite__batch_response__free_unpacked
   assert(message->base.descriptor == &dqlite__batch_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
 {
   {
     "request_id",
@@ -1051,6 +1051,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "resume_session",
+    316,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, resume_session),
+    &dqlite__resume_session_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -1146,14 +1158,26 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "wants_session_state",
+    1008,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, wants_session_state),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  58,   /* field[58] = accepts_early_response */
+  59,   /* field[59] = accepts_early_response */
   28,   /* field[28] = add */
   29,   /* field[29] = assign */
   46,   /* field[46] = atomic_batch */
   45,   /* field[45] = await_change */
-  57,   /* field[57] = awaits_change */
+  58,   /* field[58] = awaits_change */
   12,   /* field[12] = batch */
   51,   /* field[51] = begin_turn */
   9,   /* field[9] = cancel */
@@ -1174,7 +1198,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   23,   /* field[23] = finalize */
   10,   /* field[10] = grant */
   18,   /* field[18] = heartbeat */
-  56,   /* field[56] = holds_snapshot */
+  57,   /* field[57] = holds_snapshot */
   13,   /* field[13] = in_transaction */
   26,   /* field[26] = interrupt */
   16,   /* field[16] = leader */
@@ -1196,17 +1220,19 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   43,   /* field[43] = resolve */
   15,   /* field[15] = resolve_after */
   44,   /* field[44] = resolve_rows */
-  53,   /* field[53] = sends_heartbeats */
+  53,   /* field[53] = resume_session */
+  54,   /* field[54] = sends_heartbeats */
   1,   /* field[1] = session_id */
   38,   /* field[38] = status */
   2,   /* field[2] = timeout_ms */
   33,   /* field[33] = transfer */
   42,   /* field[42] = upload */
   39,   /* field[39] = verify */
-  55,   /* field[55] = wants_commit_index */
-  54,   /* field[54] = wants_declared_types */
-  60,   /* field[60] = wants_digest */
-  59,   /* field[59] = wants_end */
+  56,   /* field[56] = wants_commit_index */
+  55,   /* field[55] = wants_declared_types */
+  61,   /* field[61] = wants_digest */
+  60,   /* field[60] = wants_end */
+  62,   /* field[62] = wants_session_state */
   35,   /* field[35] = weight */
   3,   /* field[3] = window */
 };
@@ -1216,8 +1242,8 @@ static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
   { 18, 14 },
   { 276, 36 },
   { 300, 37 },
-  { 1000, 53 },
-  { 0, 61 }
+  { 1000, 54 },
+  { 0, 63 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1227,7 +1253,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  61,
+  63,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   5,  dqlite__request__number_ranges,

@@ -364,7 +364,7 @@ protocol StatementResult {
 extension ResultResponse: StatementResult {}
 extension DqliteRowSequence: StatementResult {}
 extension EmptyResponse: StatementResult { var end: StatementEnd? { nil } }
-extension StatementResponse: StatementResult { var end: StatementEnd? { nil } }
+extension StatementResponse: StatementResult {}
 /// A batch cannot begin or commit a transaction of its session.
 extension [DqliteRow]: StatementResult { var end: StatementEnd? { nil } }
 

@@ -87,6 +87,7 @@
                 ]
             case .beginTurn: [(BeginTurnRequest(ticket: 1), .writer)]
             case .replay: [(ReplayRequest(sql: select), .reader), (ReplayRequest(sql: insert), .writer)]
+            case .resumeSession: [(ResumeSessionRequest(), .reader)]
             case .add: [(AddRequest(serverID: 1, address: "127.0.0.1:1"), .administrator)]
             case .assign: [(AssignRequest(serverID: 9, role: .standby), .administrator)]
             case .remove: [(RemoveRequest(serverID: 9), .administrator)]

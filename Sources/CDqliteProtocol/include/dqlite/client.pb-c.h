@@ -59,6 +59,8 @@ typedef struct Dqlite__DescribeRequest Dqlite__DescribeRequest;
 typedef struct Dqlite__WeightRequest Dqlite__WeightRequest;
 typedef struct Dqlite__FailureResponse Dqlite__FailureResponse;
 typedef struct Dqlite__StatementEnd Dqlite__StatementEnd;
+typedef struct Dqlite__SessionState Dqlite__SessionState;
+typedef struct Dqlite__ResumeSessionRequest Dqlite__ResumeSessionRequest;
 typedef struct Dqlite__ServerResponse Dqlite__ServerResponse;
 typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
 typedef struct Dqlite__WelcomeResponse Dqlite__WelcomeResponse;
@@ -173,7 +175,11 @@ typedef enum _Dqlite__Feature {
   /*
    * The node knows BeginTurnRequest and ReplayRequest.
    */
-  DQLITE__FEATURE__FEATURE_TURNS = 8
+  DQLITE__FEATURE__FEATURE_TURNS = 8,
+  /*
+   * The node knows `wants_session_state` of Request, and ResumeSessionRequest.
+   */
+  DQLITE__FEATURE__FEATURE_SESSION_STATE = 9
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 
@@ -1133,6 +1139,12 @@ struct  Dqlite__FailureResponse
     , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
+typedef enum {
+  DQLITE__STATEMENT_END__OPTIONAL_SESSION__NOT_SET = 0,
+  DQLITE__STATEMENT_END__OPTIONAL_SESSION_SESSION = 6
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__STATEMENT_END__OPTIONAL_SESSION__CASE)
+} Dqlite__StatementEnd__OptionalSessionCase;
+
 /*
  * The effects of a request with SQL, so that clients need not infer them from the SQL.
  */
@@ -1159,10 +1171,59 @@ struct  Dqlite__StatementEnd
    * The result of `sqlite3_changes`.
    */
   uint64_t rows_affected;
+  Dqlite__StatementEnd__OptionalSessionCase optional_session_case;
+  union {
+    Dqlite__SessionState *session;
+  };
 };
 #define DQLITE__STATEMENT_END__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__statement_end__descriptor) \
-    , 0, 0, 0, 0, 0 }
+    , 0, 0, 0, 0, 0, DQLITE__STATEMENT_END__OPTIONAL_SESSION__NOT_SET, {0} }
+
+
+/*
+ * What a session holds apart from its transaction and its prepared statements.
+ */
+struct  Dqlite__SessionState
+{
+  ProtobufCMessage base;
+  /*
+   * Zero in a new session. It rises whenever the session may have got a setting, a TEMP object, or other TEMP rows.
+   */
+  uint64_t version;
+  /*
+   * The result of the SQL function `last_insert_rowid`.
+   */
+  int64_t last_insert_rowid;
+  /*
+   * The result of the SQL function `changes`.
+   */
+  int64_t changes;
+  /*
+   * The result of the SQL function `total_changes`.
+   */
+  int64_t total_changes;
+};
+#define DQLITE__SESSION_STATE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_state__descriptor) \
+    , 0, 0, 0, 0 }
+
+
+/*
+ * Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the values of
+ * a lost session. The node refuses this in session 0 and in an open transaction.
+ */
+struct  Dqlite__ResumeSessionRequest
+{
+  ProtobufCMessage base;
+  /*
+   * The last state of the lost session. The node ignores its `version`.
+   */
+  Dqlite__SessionState *state;
+};
+#define DQLITE__RESUME_SESSION_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__resume_session_request__descriptor) \
+    , NULL }
 
 
 /*
@@ -1955,6 +2016,12 @@ struct  Dqlite__DatabaseResponse
     , 0, 0, 0, 0, 0, 0, 0,NULL }
 
 
+typedef enum {
+  DQLITE__STATEMENT_RESPONSE__OPTIONAL_END__NOT_SET = 0,
+  DQLITE__STATEMENT_RESPONSE__OPTIONAL_END_END = 5
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__STATEMENT_RESPONSE__OPTIONAL_END__CASE)
+} Dqlite__StatementResponse__OptionalEndCase;
+
 /*
  * The response to PrepareRequest.
  */
@@ -1978,10 +2045,14 @@ struct  Dqlite__StatementResponse
    * `sql`, as it always is in the protobuf encoding.
    */
   uint64_t tail_offset;
+  Dqlite__StatementResponse__OptionalEndCase optional_end_case;
+  union {
+    Dqlite__StatementEnd *end;
+  };
 };
 #define DQLITE__STATEMENT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__statement_response__descriptor) \
-    , 0, 0, 0, 0 }
+    , 0, 0, 0, 0, DQLITE__STATEMENT_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 typedef enum {
@@ -2963,6 +3034,44 @@ Dqlite__StatementEnd *
 void   dqlite__statement_end__free_unpacked
                      (Dqlite__StatementEnd *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__SessionState methods */
+void   dqlite__session_state__init
+                     (Dqlite__SessionState         *message);
+size_t dqlite__session_state__get_packed_size
+                     (const Dqlite__SessionState   *message);
+size_t dqlite__session_state__pack
+                     (const Dqlite__SessionState   *message,
+                      uint8_t             *out);
+size_t dqlite__session_state__pack_to_buffer
+                     (const Dqlite__SessionState   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__SessionState *
+       dqlite__session_state__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__session_state__free_unpacked
+                     (Dqlite__SessionState *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ResumeSessionRequest methods */
+void   dqlite__resume_session_request__init
+                     (Dqlite__ResumeSessionRequest         *message);
+size_t dqlite__resume_session_request__get_packed_size
+                     (const Dqlite__ResumeSessionRequest   *message);
+size_t dqlite__resume_session_request__pack
+                     (const Dqlite__ResumeSessionRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__resume_session_request__pack_to_buffer
+                     (const Dqlite__ResumeSessionRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ResumeSessionRequest *
+       dqlite__resume_session_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__resume_session_request__free_unpacked
+                     (Dqlite__ResumeSessionRequest *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ServerResponse methods */
 void   dqlite__server_response__init
                      (Dqlite__ServerResponse         *message);
@@ -3664,6 +3773,12 @@ typedef void (*Dqlite__FailureResponse_Closure)
 typedef void (*Dqlite__StatementEnd_Closure)
                  (const Dqlite__StatementEnd *message,
                   void *closure_data);
+typedef void (*Dqlite__SessionState_Closure)
+                 (const Dqlite__SessionState *message,
+                  void *closure_data);
+typedef void (*Dqlite__ResumeSessionRequest_Closure)
+                 (const Dqlite__ResumeSessionRequest *message,
+                  void *closure_data);
 typedef void (*Dqlite__ServerResponse_Closure)
                  (const Dqlite__ServerResponse *message,
                   void *closure_data);
@@ -3806,6 +3921,8 @@ extern const ProtobufCMessageDescriptor dqlite__describe_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__weight_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__failure_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__statement_end__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__session_state__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__resume_session_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__welcome_response__descriptor;

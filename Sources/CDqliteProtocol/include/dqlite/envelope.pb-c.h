@@ -97,7 +97,8 @@ typedef enum {
   DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH = 312,
   DQLITE__REQUEST__BODY_LIST_COSTS = 313,
   DQLITE__REQUEST__BODY_BEGIN_TURN = 314,
-  DQLITE__REQUEST__BODY_REPLAY = 315
+  DQLITE__REQUEST__BODY_REPLAY = 315,
+  DQLITE__REQUEST__BODY_RESUME_SESSION = 316
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -206,6 +207,10 @@ struct  Dqlite__Request
    * Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
    */
   protobuf_c_boolean wants_digest;
+  /*
+   * With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
+   */
+  protobuf_c_boolean wants_session_state;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -260,11 +265,12 @@ struct  Dqlite__Request
     Dqlite__ListCostsRequest *list_costs;
     Dqlite__BeginTurnRequest *begin_turn;
     Dqlite__ReplayRequest *replay;
+    Dqlite__ResumeSessionRequest *resume_session;
   };
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

@@ -69,7 +69,7 @@ extension NodeState {
         // The connection or the caller handles these requests, or passes them to the engine.
         case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
             .resolve, .resolveRows, .awaitChange, .atomicBatch, .optimisticBatch, .listSessions, .endSession,
-            .listCosts, .deleteDatabase, .beginTurn, .replay:
+            .listCosts, .deleteDatabase, .beginTurn, .replay, .resumeSession:
             return .now(EngineError.unknownRequest.response)
         }
     }

@@ -35,6 +35,9 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node knows BeginTurnRequest and ReplayRequest.
     @inlinable public static var turns: Self { Self(rawValue: 8) }
+
+    /// The node knows `wants_session_state` of Request, and ResumeSessionRequest.
+    @inlinable public static var sessionState: Self { Self(rawValue: 9) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -49,6 +52,7 @@ extension Feature: CustomStringConvertible {
         case 6: "namedSessions"
         case 7: "checkedReads"
         case 8: "turns"
+        case 9: "sessionState"
         default: "Feature(\(self.rawValue))"
         }
     }

@@ -19,7 +19,7 @@ public struct RowsResponse: Hashable, Sendable {
     /// without one, such as an expression. The first part contains this field, before the values.
     public var declaredTypes: [String] = []
     /// In the last part, if the request has set `wants_end`. A batch has none, and nor has a read outside of
-    /// transactions.
+    /// transactions, unless it has changed the SessionState.
     public var end: StatementEnd? = nil
     /// In the last part, if the request has set `wants_digest`: 32 bytes that identify the columns and all rows in
     /// order.

@@ -14,6 +14,8 @@ public struct StatementEnd: Hashable, Sendable {
     public var lastInsertRowID: Int64
     /// The result of `sqlite3_changes`.
     public var rowsAffected: UInt64
+    /// If the request has set `wants_session_state`.
+    public var session: SessionState? = nil
 
     @inlinable
     public init(
@@ -46,6 +48,7 @@ extension StatementEnd: ProtobufMessage {
         if self.changesRows { size &+= 2 }
         if self.lastInsertRowID != 0 { size &+= 1 &+ varintSize(UInt64(bitPattern: self.lastInsertRowID)) }
         if self.rowsAffected != 0 { size &+= 1 &+ varintSize(self.rowsAffected) }
+        if let value = self.session { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -58,6 +61,7 @@ extension StatementEnd: ProtobufMessage {
             writer.varint(UInt64(bitPattern: self.lastInsertRowID), key: ProtobufKey.lastInsertRowID)
         }
         if self.rowsAffected != 0 { writer.varint(self.rowsAffected, key: ProtobufKey.rowsAffected) }
+        if let value = self.session { writer.message(value, key: ProtobufKey.session) }
     }
 
     @inlinable
@@ -70,6 +74,7 @@ extension StatementEnd: ProtobufMessage {
             case ProtobufKey.changesRows: self.changesRows = try reader.varint() != 0
             case ProtobufKey.lastInsertRowID: self.lastInsertRowID = Int64(bitPattern: try reader.varint())
             case ProtobufKey.rowsAffected: self.rowsAffected = try reader.varint()
+            case ProtobufKey.session: self.session = try reader.nestedMessage(after: self.session) as SessionState
             default: try reader.skip(key)
             }
         }
@@ -84,5 +89,6 @@ extension StatementEnd {
         @inlinable public static var changesRows: UInt32 { 24 }
         @inlinable public static var lastInsertRowID: UInt32 { 32 }
         @inlinable public static var rowsAffected: UInt32 { 40 }
+        @inlinable public static var session: UInt32 { 50 }
     }
 }

@@ -13,6 +13,8 @@ public struct StatementResponse: Hashable, Sendable {
     /// Byte offset in `sql` at which the text after the first statement begins. If nothing follows, this is the length
     /// of `sql`, as it always is in the protobuf encoding.
     public var tailOffset: UInt64
+    /// If the request has set `wants_end` and `wants_session_state`. A PRAGMA can take effect while it is prepared.
+    public var end: StatementEnd? = nil
 
     @inlinable
     public init(databaseID: UInt32 = 0, statementID: UInt32 = 0, parameterCount: UInt64 = 0, tailOffset: UInt64 = 0) {
@@ -41,6 +43,9 @@ extension StatementResponse: DqliteMessage {
         if revision < 1, self.tailOffset != 0 {
             throw WireEncodingError(.laterRevision, field: "StatementResponse.tailOffset")
         }
+        if self.end != nil {
+            throw WireEncodingError(.protobufOnly, field: "StatementResponse.end")
+        }
         if revision >= 1 {
             size &+= 8
         }
@@ -67,12 +72,14 @@ extension StatementResponse: DqliteMessage {
         } else {
             self.tailOffset = 0
         }
+        self.end = nil
     }
 
     @inlinable
     public func reduced(to revision: UInt8) -> Self {
         var message = self
         if revision < 1 { message.tailOffset = 0 }
+        message.end = nil
         return message
     }
 }
@@ -87,6 +94,7 @@ extension StatementResponse: ProtobufMessage {
         if self.statementID != 0 { size &+= 1 &+ varintSize(UInt64(self.statementID)) }
         if self.parameterCount != 0 { size &+= 1 &+ varintSize(self.parameterCount) }
         if self.tailOffset != 0 { size &+= 1 &+ varintSize(self.tailOffset) }
+        if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -96,6 +104,7 @@ extension StatementResponse: ProtobufMessage {
         if self.statementID != 0 { writer.varint(UInt64(self.statementID), key: ProtobufKey.statementID) }
         if self.parameterCount != 0 { writer.varint(self.parameterCount, key: ProtobufKey.parameterCount) }
         if self.tailOffset != 0 { writer.varint(self.tailOffset, key: ProtobufKey.tailOffset) }
+        if let value = self.end { writer.message(value, key: ProtobufKey.end) }
     }
 
     @inlinable
@@ -107,6 +116,7 @@ extension StatementResponse: ProtobufMessage {
             case ProtobufKey.statementID: self.statementID = UInt32(truncatingIfNeeded: try reader.varint())
             case ProtobufKey.parameterCount: self.parameterCount = try reader.varint()
             case ProtobufKey.tailOffset: self.tailOffset = try reader.varint()
+            case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             default: try reader.skip(key)
             }
         }
@@ -120,5 +130,6 @@ extension StatementResponse {
         @inlinable public static var statementID: UInt32 { 16 }
         @inlinable public static var parameterCount: UInt32 { 24 }
         @inlinable public static var tailOffset: UInt32 { 32 }
+        @inlinable public static var end: UInt32 { 42 }
     }
 }

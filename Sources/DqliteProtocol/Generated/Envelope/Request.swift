@@ -185,6 +185,9 @@ public struct Request: Hashable, Sendable {
         /// ExecSQLRequest. If a statement has another response than on the replica, the node rolls back instead, and
         /// responds with Failure 516.
         indirect case replay(ReplayRequest)
+        /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
+        /// values of a lost session. The node refuses this in session 0 and in an open transaction.
+        indirect case resumeSession(ResumeSessionRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -242,6 +245,8 @@ public struct Request: Hashable, Sendable {
     public var wantsEnd: Bool = false
     /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
     public var wantsDigest: Bool = false
+    /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
+    public var wantsSessionState: Bool = false
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     @usableFromInline package var anyBody: AnyBody?
@@ -307,6 +312,7 @@ extension Request: ProtobufMessage {
         if self.acceptsEarlyResponse { size &+= 3 }
         if self.wantsEnd { size &+= 3 }
         if self.wantsDigest { size &+= 3 }
+        if self.wantsSessionState { size &+= 3 }
         size &+= self.anyBody?.protobufFieldSize ?? 0
         return size
     }
@@ -344,6 +350,7 @@ extension Request: ProtobufMessage {
         if self.acceptsEarlyResponse { writer.varint(1, key: ProtobufKey.acceptsEarlyResponse) }
         if self.wantsEnd { writer.varint(1, key: ProtobufKey.wantsEnd) }
         if self.wantsDigest { writer.varint(1, key: ProtobufKey.wantsDigest) }
+        if self.wantsSessionState { writer.varint(1, key: ProtobufKey.wantsSessionState) }
         self.anyBody?.encodeProtobufField(into: &writer)
     }
 
@@ -374,6 +381,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
+            case ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             default:
                 if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
                     self.anyBody = member
@@ -409,6 +417,7 @@ extension Request {
         @inlinable public static var acceptsEarlyResponse: UInt32 { 8040 }
         @inlinable public static var wantsEnd: UInt32 { 8048 }
         @inlinable public static var wantsDigest: UInt32 { 8056 }
+        @inlinable public static var wantsSessionState: UInt32 { 8064 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }
@@ -449,6 +458,7 @@ extension Request {
         @inlinable public static var listCosts: UInt32 { 2506 }
         @inlinable public static var beginTurn: UInt32 { 2514 }
         @inlinable public static var replay: UInt32 { 2522 }
+        @inlinable public static var resumeSession: UInt32 { 2530 }
     }
 }
 
@@ -763,6 +773,22 @@ extension Request {
             }
         }
     }
+
+    /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
+    /// values of a lost session. The node refuses this in session 0 and in an open transaction.
+    ///
+    /// A value replaces any other member of `body`.
+    @inlinable
+    public var resumeSession: ResumeSessionRequest? {
+        get { if case .resumeSession(let value)? = self.anyBody { value } else { nil } }
+        set {
+            if let newValue {
+                self.anyBody = AnyBody.resumeSession(newValue)
+            } else if case .resumeSession? = self.anyBody {
+                self.anyBody = nil
+            }
+        }
+    }
 }
 
 extension Request.Body {
@@ -842,6 +868,7 @@ extension Request.AnyBody {
         case .listCosts(let value): value
         case .beginTurn(let value): value
         case .replay(let value): value
+        case .resumeSession(let value): value
         }
     }
 
@@ -888,6 +915,7 @@ extension Request.AnyBody {
         case .listCosts: (.administer, nil)
         case .beginTurn: (.read, nil)
         case .replay: (.read, nil)
+        case .resumeSession: (.read, nil)
         }
     }
 
@@ -935,6 +963,7 @@ extension Request.AnyBody {
         case .listCosts(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .beginTurn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .replay(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .resumeSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -982,6 +1011,7 @@ extension Request.AnyBody {
         case .listCosts(let value): writer.message(value, key: Request.ProtobufKey.listCosts)
         case .beginTurn(let value): writer.message(value, key: Request.ProtobufKey.beginTurn)
         case .replay(let value): writer.message(value, key: Request.ProtobufKey.replay)
+        case .resumeSession(let value): writer.message(value, key: Request.ProtobufKey.resumeSession)
         }
     }
 
@@ -1110,6 +1140,9 @@ extension Request.AnyBody {
         case Request.ProtobufKey.replay:
             let part: ReplayRequest? = if case .replay(let value)? = earlier { value } else { nil }
             self = .replay(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.resumeSession:
+            let part: ResumeSessionRequest? = if case .resumeSession(let value)? = earlier { value } else { nil }
+            self = .resumeSession(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

@@ -59,6 +59,8 @@ public struct RequestHeader: Hashable, Sendable {
     public var wantsEnd: Bool = false
     /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
     public var wantsDigest: Bool = false
+    /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
+    public var wantsSessionState: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     @usableFromInline package var anyKind: AnyRequestKind?
     /// The kind of the body, or `nil` if it is none of these kinds.
@@ -103,6 +105,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case Request.ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case Request.ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
+            case Request.ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             default:
                 if let kind = AnyRequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -147,6 +150,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.acceptsEarlyResponse = envelope.acceptsEarlyResponse
         self.wantsEnd = envelope.wantsEnd
         self.wantsDigest = envelope.wantsDigest
+        self.wantsSessionState = envelope.wantsSessionState
         self.anyKind = anyKind
     }
 }

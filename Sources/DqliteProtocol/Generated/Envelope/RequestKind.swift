@@ -169,6 +169,8 @@ extension RequestKind {
     case beginTurn = 314
     /// ``ReplayRequest``.
     case replay = 315
+    /// ``ResumeSessionRequest``.
+    case resumeSession = 316
 }
 
 extension AnyRequestKind {
@@ -215,6 +217,7 @@ extension AnyRequestKind {
         case .listCosts: ListCostsRequest.self
         case .beginTurn: BeginTurnRequest.self
         case .replay: ReplayRequest.self
+        case .resumeSession: ResumeSessionRequest.self
         }
     }
 }
