@@ -1,0 +1,267 @@
+// The type Client, and the module.
+#include "library.h"
+
+// The package reads SQL with the library's tokenizer, so that the two agree.
+#include "../Sources/CDqliteClient/internal.h"
+
+static PyObject *statement_type;
+
+static bool raise_error(PyObject *error) {
+    if (error) PyErr_SetObject((PyObject *)Py_TYPE(error), error);
+    Py_XDECREF(error);
+    return false;
+}
+
+static bool refuse(Client *self, const char *message) {
+    return raise_error(PyObject_CallFunction(self->make_error, "iy", DQLITE_CLIENT_MISUSE, message));
+}
+
+bool client_check(Client *self) {
+    if (self->is_abandoned) return refuse(self, "another thread was using the connection during fork(); open a new one");
+    if (!self->client) return refuse(self, "the connection is closed");
+    return !self->is_busy || refuse(self, "a signal handler or a finalizer cannot use a connection during its call");
+}
+
+bool client_succeeded(Client *self, int status) {
+    // A signal handler or a callback has raised this.
+    if (PyErr_Occurred()) return false;
+    // A negative number is the result of a callback.
+    if (status <= DQLITE_CLIENT_OK || status == DQLITE_CLIENT_ROW || status == DQLITE_CLIENT_DONE) return true;
+    const dqlite_client *client = self->client;
+    PyObject *error = PyObject_CallFunction(
+        self->make_error, "iyiiii", status, dqlite_client_error_message(client),
+        dqlite_client_error_sqlite_code(client), dqlite_client_error_outcome(client),
+        dqlite_client_error_is_temporary(client), dqlite_client_error_is_overload(client));
+    return raise_error(error);
+}
+
+void finalize_handles(struct handle *handle) {
+    for (struct handle *next; handle; handle = next) {
+        next = handle->next;
+        dqlite_client_finalize(handle->stmt);
+        free(handle);
+    }
+}
+
+static void release_gil(Client *self) {
+    struct handle *dropped = self->dropped;
+    self->dropped = NULL;
+    self->is_busy = true;
+    PyThreadState *thread = PyEval_SaveThread();
+    finalize_handles(dropped);
+    self->thread = thread;
+}
+
+static void acquire_gil(Client *self) {
+    PyEval_RestoreThread(self->thread);
+    self->thread = NULL;
+}
+
+bool client_enter(Client *self) {
+    if (!client_check(self)) return false;
+    release_gil(self);
+    return true;
+}
+
+bool client_leave(Client *self, int status) {
+    acquire_gil(self);
+    self->is_busy = false;
+    return client_succeeded(self, status);
+}
+
+// The exception of a handler stays set until the call returns.
+static int run_signal_handlers(void *context) {
+    Client *self = context;
+    if (!self->thread) return 0;
+    acquire_gil(self);
+    bool has_raised = !PyErr_Occurred() && PyErr_CheckSignals() != 0;
+    if (has_raised) self->was_signaled = true;
+    self->thread = PyEval_SaveThread();
+    return has_raised;
+}
+
+static PyObject *none_if(bool has_succeeded) {
+    return has_succeeded ? Py_NewRef(Py_None) : NULL;
+}
+
+static void close_client(Client *self) {
+    // After this, finalizing a statement waits for nothing.
+    dqlite_client_close(self->client);
+    self->client = NULL;
+    finalize_handles(self->dropped);
+    self->dropped = NULL;
+}
+
+void free_object(void *object) {
+    PyObject *type = (PyObject *)Py_TYPE((PyObject *)object);
+    PyObject_Free(object);
+    Py_DECREF(type);
+}
+
+static void client_dealloc(Client *self) {
+    if (!self->is_abandoned) close_client(self);
+    Py_DECREF(self->make_error);
+    Py_DECREF(self->adapt);
+    free_object(self);
+}
+
+static PyObject *client_new(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords)) {
+    const char *addresses, *database, *setup;
+    PyObject *make_error, *adapt;
+    if (!PyArg_ParseTuple(arguments, "sssOO:connect", &addresses, &database, &setup, &make_error, &adapt)) return NULL;
+    Client *self = (Client *)PyType_GenericAlloc(type, 0);
+    if (!self) return NULL;
+    self->make_error = Py_NewRef(make_error);
+    self->adapt = Py_NewRef(adapt);
+    int status = dqlite_client_open(addresses, database, &self->client);
+    if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_STRICT_BINDS, 1);
+    if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_HEARTBEATS, 1);
+    if (!status) status = dqlite_client_set_session_setup(self->client, setup);
+    if (!status) dqlite_client_set_interrupt_hook(self->client, run_signal_handlers, self);
+    if (!client_succeeded(self, status)) Py_CLEAR(self);
+    return (PyObject *)self;
+}
+
+static PyObject *client_set_timeout(Client *self, PyObject *arguments) {
+    long long milliseconds;
+    if (!PyArg_ParseTuple(arguments, "L", &milliseconds) || !client_check(self)) return NULL;
+    int status = dqlite_client_set_option(self->client, DQLITE_CLIENT_CALL_TIMEOUT_MS, milliseconds);
+    return none_if(client_succeeded(self, status));
+}
+
+static PyObject *client_set_tls(Client *self, PyObject *arguments) {
+    const char *certificate, *key, *ca, *name;
+    if (!PyArg_ParseTuple(arguments, "yyyz", &certificate, &key, &ca, &name) || !client_enter(self)) return NULL;
+    return none_if(client_leave(self, dqlite_client_set_tls(self->client, certificate, key, ca, name)));
+}
+
+static PyObject *client_prepare(Client *self, PyObject *arguments) {
+    const char *sql;
+    return PyArg_ParseTuple(arguments, "s", &sql) ? statement_new(statement_type, self, sql) : NULL;
+}
+
+static PyObject *client_run_script(Client *self, PyObject *arguments) {
+    const char *sql;
+    if (!PyArg_ParseTuple(arguments, "s", &sql) || !client_enter(self)) return NULL;
+    return none_if(client_leave(self, dqlite_client_exec(self->client, sql)));
+}
+
+static PyObject *client_begin(Client *self, PyObject *takes_lock) {
+    int mode = takes_lock == Py_True ? DQLITE_CLIENT_IMMEDIATE : DQLITE_CLIENT_DEFERRED;
+    return none_if(client_enter(self) && client_leave(self, dqlite_client_begin(self->client, mode)));
+}
+
+static PyObject *client_commit(Client *self, PyObject *Py_UNUSED(none)) {
+    return none_if(client_enter(self) && client_leave(self, dqlite_client_commit(self->client)));
+}
+
+static PyObject *client_rollback(Client *self, PyObject *Py_UNUSED(none)) {
+    if (!client_enter(self)) return NULL;
+    dqlite_client_rollback(self->client);
+    return none_if(client_leave(self, DQLITE_CLIENT_OK));
+}
+
+static PyObject *client_reset_session(Client *self, PyObject *Py_UNUSED(none)) {
+    return none_if(client_enter(self) && client_leave(self, dqlite_client_reset_session(self->client)));
+}
+
+struct callback {
+    Client *owner;
+    PyObject *function;
+};
+
+static int call_function(dqlite_client *client, void *context) {
+    struct callback *callback = context;
+    Client *self = callback->owner;
+    acquire_gil(self);
+    self->is_busy = false;
+    self->depth++;
+    PyObject *result = PyErr_Occurred() ? NULL : PyObject_CallNoArgs(callback->function);
+    int status = result == Py_True ? DQLITE_CLIENT_OK : -1;
+    // This prevents another run.
+    if (!result) dqlite_client_interrupt(client);
+    Py_XDECREF(result);
+    self->depth--;
+    release_gil(self);
+    return status;
+}
+
+static PyObject *client_transact(Client *self, PyObject *arguments) {
+    struct callback callback = {self, NULL};
+    int writes;
+    if (!PyArg_ParseTuple(arguments, "Op", &callback.function, &writes) || !client_enter(self)) return NULL;
+    if (self->depth == 0) self->was_signaled = false;
+    int status = (writes ? dqlite_client_write : dqlite_client_read)(self->client, call_function, &callback);
+    return none_if(client_leave(self, status));
+}
+
+static PyObject *client_was_signaled(Client *self, PyObject *Py_UNUSED(none)) {
+    return PyBool_FromLong(self->was_signaled);
+}
+
+static PyObject *client_transaction_state(Client *self, PyObject *Py_UNUSED(none)) {
+    return client_check(self) ? PyLong_FromLong(dqlite_client_transaction_state(self->client)) : NULL;
+}
+
+// The GIL keeps this function apart from close().
+static PyObject *client_interrupt(Client *self, PyObject *Py_UNUSED(none)) {
+    if (self->client) dqlite_client_interrupt(self->client);
+    Py_RETURN_NONE;
+}
+
+static PyObject *client_close(Client *self, PyObject *Py_UNUSED(none)) {
+    if (!self->client) Py_RETURN_NONE;
+    if (!client_check(self)) return NULL;
+    if (self->depth > 0) return none_if(refuse(self, "a callback cannot close its client"));
+    close_client(self);
+    Py_RETURN_NONE;
+}
+
+static PyObject *client_abandon(Client *self, PyObject *Py_UNUSED(none)) {
+    self->client = NULL;
+    self->is_abandoned = true;
+    Py_RETURN_NONE;
+}
+
+static PyObject *scan(PyObject *Py_UNUSED(module), PyObject *arguments) {
+    const char *sql;
+    if (!PyArg_ParseTuple(arguments, "s", &sql)) return NULL;
+    return Py_BuildValue("Os", dqlc_sql_scan(sql).only_reads ? Py_True : Py_False, dqlc_sql_skip_statement(sql));
+}
+
+static PyMethodDef client_methods[] = {
+    {"set_timeout", (PyCFunction)client_set_timeout, METH_VARARGS, NULL},
+    {"set_tls", (PyCFunction)client_set_tls, METH_VARARGS, NULL},
+    {"prepare", (PyCFunction)client_prepare, METH_VARARGS, NULL},
+    {"run_script", (PyCFunction)client_run_script, METH_VARARGS, NULL},
+    {"begin", (PyCFunction)client_begin, METH_O, NULL},
+    {"commit", (PyCFunction)client_commit, METH_NOARGS, NULL},
+    {"rollback", (PyCFunction)client_rollback, METH_NOARGS, NULL},
+    {"reset_session", (PyCFunction)client_reset_session, METH_NOARGS, NULL},
+    {"transact", (PyCFunction)client_transact, METH_VARARGS, NULL},
+    {"was_signaled", (PyCFunction)client_was_signaled, METH_NOARGS, NULL},
+    {"transaction_state", (PyCFunction)client_transaction_state, METH_NOARGS, NULL},
+    {"interrupt", (PyCFunction)client_interrupt, METH_NOARGS, NULL},
+    {"close", (PyCFunction)client_close, METH_NOARGS, NULL},
+    {"abandon", (PyCFunction)client_abandon, METH_NOARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+static PyType_Slot client_slots[] = {
+    {Py_tp_new, client_new}, {Py_tp_dealloc, client_dealloc}, {Py_tp_methods, client_methods}, {0, NULL}};
+static PyType_Spec client_spec = {"dqlite._library.Client", sizeof(Client), 0, Py_TPFLAGS_DEFAULT, client_slots};
+
+static PyMethodDef functions[] = {{"scan", scan, METH_VARARGS, NULL}, {NULL, NULL, 0, NULL}};
+static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "dqlite._library", .m_size = -1, .m_methods = functions};
+
+PyMODINIT_FUNC PyInit__library(void) {
+    PyObject *module = PyModule_Create(&definition);
+    PyObject *client_type = module ? PyType_FromSpec(&client_spec) : NULL;
+    statement_type = client_type ? PyType_FromSpec(&statement_spec) : NULL;
+    if (!statement_type || PyModule_AddObjectRef(module, "Client", client_type) != 0 ||
+        PyModule_AddObjectRef(module, "Statement", statement_type) != 0 ||
+        PyModule_AddStringConstant(module, "version", dqlite_client_version()) != 0) {
+        Py_CLEAR(module);
+    }
+    Py_XDECREF(client_type);
+    return module;
+}

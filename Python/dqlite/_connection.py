@@ -1,0 +1,290 @@
+"""Connections and their transactions."""
+
+import os
+import threading
+import weakref
+from collections.abc import Callable, Iterable, Sequence
+from types import TracebackType
+from typing import Final, Literal, Self, TypeVar
+
+from . import _errors, _library
+from ._cursor import Cursor, RowFactory, Transaction
+from ._errors import ProgrammingError
+from ._statement import CHANGING_VERBS, Parameters, Statement
+from ._values import adapt
+
+T = TypeVar("T")
+Path = str | os.PathLike[str]
+
+LEGACY_TRANSACTION_CONTROL: Final = -1
+_LONGEST_MS = 2**31 - 1
+# A state of a transaction in dqlite-client.h.
+_LOST = 2
+# SQLite rejects or ignores these in a transaction. That includes PRAGMA foreign_keys.
+_NEVER_BEGIN = frozenset(["BEGIN", "PRAGMA", "VACUUM"])
+
+
+class Connection:
+    """A connection to one database of a cluster. It finds the leader when a call first needs it.
+
+    Threads can share a connection, and then share its transaction. Their calls run one at a time, and `write` or `read`
+    counts as one call. The child of a fork() gets a session of its own.
+
+    addresses: The nodes, as a sequence or separated by commas.
+    timeout: The limit for each call in seconds, including its wait for a leader or for the write lock.
+    setup: SQL that runs at the start of each session, and so again after a failover. Put your PRAGMAs here.
+    isolation_level, autocommit, cached_statements: As in sqlite3.
+    tls_certificate, tls_key, tls_ca: The paths of PEM files.
+    tls_server_name: The name that the nodes' certificates must have, instead of the hosts of their addresses.
+    """
+
+    Warning, Error, InterfaceError = _errors.Warning, _errors.Error, _errors.InterfaceError
+    DatabaseError, DataError, OperationalError = _errors.DatabaseError, _errors.DataError, _errors.OperationalError
+    IntegrityError, InternalError = _errors.IntegrityError, _errors.InternalError
+    ProgrammingError, NotSupportedError = _errors.ProgrammingError, _errors.NotSupportedError
+
+    def __init__(
+        self, addresses: str | Sequence[str], database: str, *, timeout: float = 5.0, setup: str = "",
+        isolation_level: str | None = "", autocommit: bool | Literal[-1] = LEGACY_TRANSACTION_CONTROL,
+        cached_statements: int = 128, tls_certificate: Path | None = None, tls_key: Path | None = None,
+        tls_ca: Path | None = None, tls_server_name: str | None = None,
+    ) -> None:
+        self.row_factory: RowFactory | None = None
+        self._lock = threading.RLock()
+        # The idle statements, with the least recently used one first. A cursor takes out the one that it runs.
+        self._statements: dict[str, Statement] = {}
+        self._cache_size = cached_statements
+        self._transaction: Transaction | None = None
+        # An object that stands for the current run of a function in write() or read().
+        self._run: object = None
+        # The last error of a statement in such a function.
+        self._last_error: _errors.Error | None = None
+        self._is_closed = self._is_interrupted = False
+        addresses = addresses if isinstance(addresses, str) else ",".join(addresses)
+        # The timeout of the call ends the wait for the write lock.
+        setup = f"PRAGMA busy_timeout = {_LONGEST_MS}; {setup}"
+        self._client = _library.Client(addresses, database, setup, _errors.make_error, adapt)
+        self.timeout, self.isolation_level, self.autocommit = timeout, isolation_level, autocommit
+        if (tls_certificate, tls_key, tls_ca, tls_server_name) != (None,) * 4:
+            if tls_certificate is None or tls_key is None or tls_ca is None:
+                raise ProgrammingError("TLS needs tls_certificate, tls_key, and tls_ca")
+            # Later connections read the files again, perhaps after a change of the directory.
+            certificate, key, ca = (os.fsencode(os.path.abspath(path)) for path in (tls_certificate, tls_key, tls_ca))
+            self._client.set_tls(certificate, key, ca, tls_server_name)
+        _connections.add(self)
+
+    @property
+    def timeout(self) -> float:
+        """The limit for each call in seconds."""
+        return self._timeout
+
+    @timeout.setter
+    def timeout(self, seconds: float) -> None:
+        if not 1 <= seconds * 1000 <= _LONGEST_MS:
+            raise ValueError(f"timeout is {seconds}, but must be from 0.001 to {_LONGEST_MS // 1000} seconds")
+        with self._lock:
+            self._client.set_timeout(round(seconds * 1000))
+            self._timeout = seconds
+
+    @property
+    def isolation_level(self) -> str | None:
+        """The kind of transaction that INSERT, UPDATE, DELETE, and REPLACE begin. With None, they begin none."""
+        return self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, level: str | None) -> None:
+        if level is None:
+            self.commit()
+        elif (level := level.upper()) not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+            raise ValueError(f"isolation_level is {level!r}, but must be None, '', DEFERRED, IMMEDIATE, or EXCLUSIVE")
+        self._isolation_level = level
+
+    @property
+    def autocommit(self) -> bool | Literal[-1]:
+        """With False, all statements but PRAGMA and VACUUM begin a transaction. With True, only BEGIN does."""
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, mode: bool | Literal[-1]) -> None:
+        if mode is True:
+            self.commit()
+        elif mode is not False and mode != LEGACY_TRANSACTION_CONTROL:
+            raise ValueError(f"autocommit is {mode!r}, but must be True, False, or LEGACY_TRANSACTION_CONTROL")
+        self._autocommit = mode
+
+    @property
+    def in_transaction(self) -> bool:
+        """True if a transaction is open, or if one is lost and needs `rollback`."""
+        with self._lock:
+            return self._client.transaction_state() != 0
+
+    def cursor(self) -> Cursor:
+        self._check_open()
+        return Cursor(self)
+
+    def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+        return Cursor(self).execute(sql, parameters)
+
+    def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        return Cursor(self).executemany(sql, parameters)
+
+    def executescript(self, script: str, /) -> Cursor:
+        return Cursor(self).executescript(script)
+
+    def commit(self) -> None:
+        """Commits the transaction, if there is one. After an error, it remains, so commit again or roll back."""
+        with self._lock:
+            self._check_outside_of_function("commit")
+            if self._client.transaction_state():
+                self._client.commit()
+
+    def rollback(self) -> None:
+        """Rolls back the transaction, if there is one. This succeeds even if the leader has failed."""
+        with self._lock:
+            self._check_outside_of_function("roll back")
+            if self._client.transaction_state():
+                if self._transaction:
+                    self._transaction.is_rolled_back = True
+                self._client.rollback()
+
+    def __enter__(self) -> Self:
+        self._check_open()
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
+        """Commits, or rolls back after an exception. As in sqlite3, the connection stays open."""
+        with self._lock:
+            try:
+                if kind is None:
+                    self.commit()
+            finally:
+                if not self._is_closed:
+                    self.rollback()
+
+    def write(self, function: Callable[[Self], T], /) -> T:
+        """Takes the write lock, calls `function` with this connection, commits, and returns the function's result.
+
+        If the leader fails before the commit, this calls the function again, so keep it free of side effects. It never
+        commits twice. An exception rolls back, and arrives unchanged. Inside another `write`, this uses a savepoint.
+        """
+        return self._transact(function, writes=True)
+
+    def read(self, function: Callable[[Self], T], /) -> T:
+        """Like `write`, but takes no lock. The function can run only SELECT or VALUES, and sees one snapshot."""
+        return self._transact(function, writes=False)
+
+    def reset_session(self) -> None:
+        """Rolls back, and replaces the session with one that has only the `setup`."""
+        with self._lock:
+            self.rollback()
+            self._client.reset_session()
+
+    def interrupt(self) -> None:
+        """Stops the running call, if there is one. Any thread may call this."""
+        self._is_interrupted = True
+        self._client.interrupt()
+
+    def close(self) -> None:
+        """Closes the connection, which rolls back its transaction."""
+        with self._lock:
+            if self._run:
+                # SQLAlchemy does this after Ctrl-C. The end of _transact() closes the client.
+                self._client.interrupt()
+            else:
+                self._client.close()
+            self._is_closed = True
+            self._statements.clear()
+
+    def _transact(self, function: Callable[[Self], T], writes: bool) -> T:
+        results: list[T] = []
+        failures: list[Exception] = []
+
+        def run() -> bool:
+            results.clear()
+            failures.clear()
+            self._run = object()
+            try:
+                results.append(function(self))
+            except Exception as failure:
+                # A signal handler has raised this, for example to enforce a time limit.
+                if self._client.was_signaled():
+                    raise
+                failures.append(failure)
+            return not failures
+
+        with self._lock:
+            self._check_open()
+            outer_run = self._run
+            try:
+                self._client.transact(run, writes)
+                if failures:
+                    if self._last_error:
+                        # The rollback has undone whatever the statement had left.
+                        self._last_error.outcome = "not committed"
+                    raise failures[0]
+            finally:
+                # The traceback refers to these frames, and a cycle would keep a dropped connection open.
+                failures.clear()
+                self._run, self._last_error = outer_run, None
+                if self._is_closed:
+                    self.close()
+        return results[0]
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise ProgrammingError("the connection is closed")
+
+    def _check_outside_of_function(self, action: str) -> None:
+        if self._run:
+            raise ProgrammingError(f"a function in write() or read() cannot {action}; return, or raise an exception")
+
+    # The rest is for cursors, which hold the lock.
+
+    def _put_back(self, statement: Statement) -> None:
+        statements = self._statements
+        statements[statement.sql] = statement
+        if len(statements) > self._cache_size:
+            del statements[next(iter(statements))]
+
+    def _begin_for(self, verb: str, only_reads: bool = False) -> Transaction | None:
+        """Begins a transaction if a statement with this first word needs one, and returns the open transaction."""
+        if not self._client.transaction_state():
+            self._transaction = None
+            if self._autocommit is False:
+                if verb in _NEVER_BEGIN:
+                    return None
+            elif self._autocommit is True or verb not in CHANGING_VERBS or self._isolation_level is None:
+                return None
+            self._client.begin(self._isolation_level in ("IMMEDIATE", "EXCLUSIVE"))
+        self._transaction = transaction = self._transaction or Transaction()
+        transaction.has_written |= not only_reads and verb not in ("SAVEPOINT", "RELEASE", "PRAGMA")
+        return transaction
+
+    def _note(self, error: _errors.Error) -> None:
+        """Takes note of the error of a statement."""
+        if self._run:
+            self._last_error = error
+        elif isinstance(error, _errors.IntegrityError) and self._autocommit is not False and self._has_lost_transaction():
+            # The SQL has asked for this with OR ROLLBACK, so the program may go on, as in sqlite3.
+            self.rollback()
+
+    def _has_lost_transaction(self) -> bool:
+        return self._client.transaction_state() == _LOST
+
+    def _after_fork(self) -> None:
+        if self._lock.acquire(blocking=False):
+            self._lock.release()
+        else:
+            self._client.abandon()
+            self._lock, self._run = threading.RLock(), None
+
+
+_connections = weakref.WeakSet[Connection]()
+
+
+def _after_fork() -> None:
+    for connection in list(_connections):
+        connection._after_fork()
+
+
+os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,249 @@
+"""Cursors and their rows."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Self
+
+from ._errors import Error, OperationalError, ProgrammingError
+from ._statement import CHANGING_VERBS, Parameters, Statement, first_word
+
+if TYPE_CHECKING:
+    from ._connection import Connection
+
+RowFactory = Callable[["Cursor", tuple[Any, ...]], object]
+
+
+class Transaction:
+    """The state of a transaction that its cursors need."""
+
+    has_written = is_rolled_back = False
+
+
+class _Remainder:
+    """A query whose rows do not fit into one fetch. It is canceled as soon as its cursor drops it."""
+
+    def __init__(self, connection: Connection, statement: Statement) -> None:
+        self.connection, self.statement = connection, statement
+
+    def __del__(self) -> None:
+        # If another call is running, the next one cancels the query.
+        if self.connection._lock.acquire(blocking=False):
+            try:
+                with contextlib.suppress(Error):
+                    self.statement.handle.reset()
+                    self.connection._put_back(self.statement)
+            finally:
+                self.connection._lock.release()
+
+
+class Cursor:
+    """Runs statements, and reads their rows. A query of any length needs constant memory."""
+
+    arraysize: int = 1
+    description: tuple[tuple[str, None, None, None, None, None, None], ...] | None = None
+    lastrowid: int | None = None
+    rowcount: int = -1
+
+    _is_closed = False
+    # The rows that have arrived, with the next one last.
+    _rows: list[tuple[Any, ...]]
+    _remainder: _Remainder | None = None
+    # The context in which the query has started.
+    _run: object = None
+    _transaction: Transaction | None = None
+    _follows_write = False
+
+    def __init__(self, connection: Connection, /) -> None:
+        self.connection = connection
+        self.row_factory = connection.row_factory
+        self._rows = []
+
+    def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
+        """Runs one statement, with a sequence of values for `?`, or a mapping for names such as `:id`."""
+        connection = self.connection
+        with connection._lock:
+            if not (statement := self._prepare(sql)):
+                return self
+            try:
+                self._rows, has_more, changes, self.lastrowid = self._start(statement, parameters)
+                self.description = statement.handle.description()
+                if has_more:
+                    self._remainder = _Remainder(connection, statement)
+            finally:
+                if not self._remainder:
+                    connection._put_back(statement)
+            self._rows.reverse()
+            if statement.verb in CHANGING_VERBS:
+                self.rowcount = changes
+        return self
+
+    def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
+        """Runs an INSERT, UPDATE, DELETE, or REPLACE for each item. After an error, the earlier ones keep their effect."""
+        connection = self.connection
+        with connection._lock:
+            statement = self._prepare(sql)
+            if not statement or statement.verb not in CHANGING_VERBS:
+                raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
+            total, has_committed = 0, False
+            try:
+                connection._begin_for(statement.verb)
+                for item in parameters:
+                    total += self._start(statement, item)[2]
+                    has_committed |= not self._transaction
+            except Error as error:
+                if has_committed:
+                    error.outcome, error.is_temporary, error.is_overload = "committed", False, False
+                raise
+            finally:
+                connection._put_back(statement)
+            self.rowcount = total
+        return self
+
+    def executescript(self, script: str, /) -> Self:
+        """Runs statements without parameters. As in sqlite3, this first commits, unless `autocommit` is set."""
+        connection = self.connection
+        with connection._lock:
+            self._clear()
+            if not isinstance(connection.autocommit, bool) and not connection._run:
+                connection.commit()
+            connection._begin_for("")
+            try:
+                if first_word(script):
+                    connection._client.run_script(script)
+            except Error as error:
+                connection._note(error)
+                raise
+        return self
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:
+        if not self._has_rows():
+            raise StopIteration
+        return self.row_factory(self, self._rows.pop()) if self.row_factory else self._rows.pop()
+
+    def fetchone(self) -> Any:
+        return next(self, None)
+
+    def fetchmany(self, size: int | None = None) -> list[Any]:
+        return list(itertools.islice(self, self.arraysize if size is None else size))
+
+    def fetchall(self) -> list[Any]:
+        if self.row_factory:
+            return list(self)
+        rows: list[Any] = []
+        while self._has_rows():
+            rows += reversed(self._rows)
+            self._rows = []
+        return rows
+
+    def close(self) -> None:
+        self._is_closed, self._rows, self._remainder = True, [], None
+
+    def setinputsizes(self, sizes: object, /) -> None:
+        """Does nothing, as DB-API allows."""
+
+    def setoutputsize(self, size: object, column: object = None, /) -> None:
+        """Does nothing, as DB-API allows."""
+
+    def _check_open(self) -> None:
+        if self._is_closed or self.connection._is_closed:
+            raise ProgrammingError(f"the {'cursor' if self._is_closed else 'connection'} is closed")
+
+    def _clear(self) -> None:
+        self._check_open()
+        self._rows, self._remainder, self.description, self.rowcount = [], None, None, -1
+        self.connection._is_interrupted = False
+
+    def _prepare(self, sql: str) -> Statement | None:
+        """Returns None if nothing is left to do."""
+        self._clear()
+        connection = self.connection
+        if statement := connection._statements.pop(sql, None):
+            return statement
+        try:
+            return Statement(connection._client, sql) if first_word(sql) else None
+        except Error as error:
+            connection._note(error)
+            raise
+
+    def _start(self, statement: Statement, parameters: Parameters) -> tuple[list[tuple[Any, ...]], bool, int, int]:
+        """Runs a statement. Only a query that writes nothing can have more rows afterward."""
+        connection = self.connection
+        self._run = connection._run
+        try:
+            self._transaction = transaction = connection._begin_for(statement.verb, statement.only_reads)
+            self._follows_write = transaction is not None and transaction.has_written
+            values = statement.values(parameters)
+            # The library ignores an interrupt between two of its calls.
+            if connection._is_interrupted:
+                raise OperationalError("interrupted")
+            rows, has_more, changes, rowid = statement.handle.start(values)
+            while has_more and not statement.only_reads:
+                further, has_more, changes, rowid = statement.handle.fetch()
+                rows += further
+            return rows, has_more, changes, rowid
+        except BaseException as error:
+            with contextlib.suppress(Error):
+                statement.handle.reset()
+            if isinstance(error, Error):
+                connection._note(error)
+            raise
+
+    def _has_rows(self) -> bool:
+        self._check_open()
+        if not self._rows and not self._remainder:
+            return False
+        with self.connection._lock:
+            if self._run is not self.connection._run:
+                # Otherwise, a run would get the rows of a failed one, or miss the rows that this has taken.
+                raise ProgrammingError(
+                    "a cursor cannot carry rows into or out of a function in write() or read(); call fetchall() first")
+            if self._transaction and self._transaction.is_rolled_back and (self._follows_write or not self._rows):
+                raise OperationalError("the transaction of this query was rolled back; fetch its rows before that")
+            if not self._rows and (remainder := self._remainder):
+                # After an error, the statement would start again.
+                self._remainder = None
+                self._rows, has_more, _, _ = remainder.statement.handle.fetch()
+                self._rows.reverse()
+                self._remainder = remainder if has_more else None
+        return bool(self._rows)
+
+
+class Row:
+    """A row factory like sqlite3.Row: a column can be selected by its index, or by its name in any case."""
+
+    __slots__ = "_description", "_values"
+
+    def __init__(self, cursor: Cursor, values: tuple[Any, ...], /) -> None:
+        self._description, self._values = cursor.description or (), values
+
+    def keys(self) -> list[str]:
+        return [column[0] for column in self._description]
+
+    def __getitem__(self, key: int | slice | str) -> Any:
+        if not isinstance(key, str):
+            return self._values[key]
+        for column, value in zip(self._description, self._values, strict=True):
+            if column[0].lower() == key.lower():
+                return value
+        raise IndexError(f"the row has no column {key}")
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Row) and (self._description, self._values) == (other._description, other._values)
+
+    def __hash__(self) -> int:
+        return hash((self._description, self._values))
+
+    def __repr__(self) -> str:
+        return f"Row({', '.join(f'{name}={value!r}' for name, value in zip(self.keys(), self, strict=True))})"

@@ -1,0 +1,90 @@
+"""The exceptions of DB-API."""
+
+import re
+from typing import Literal
+
+Outcome = Literal["not committed", "committed", "unknown"]
+
+
+class Warning(Exception):
+    """DB-API requires this class. Nothing raises it."""
+
+
+class Error(Exception):
+    """The base of all errors of this module."""
+
+    outcome: Outcome = "not committed"
+    """What has become of the write, or of the whole transaction. Repeat it only if this is "not committed"."""
+    is_temporary: bool = False
+    """True if nothing was committed, and the statement or transaction may succeed if you run it again."""
+    is_overload: bool = False
+    """True if more writes arrive than the leader can run. Pass the refusal on, and do not repeat the write at once."""
+    sqlite_errorcode: int | None = None
+    """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
+
+
+class InterfaceError(Error):
+    """SQLite has reported a misuse."""
+
+
+class DatabaseError(Error):
+    """The base of the errors below. It also stands for a damaged database, or a missing permission."""
+
+
+class DataError(DatabaseError):
+    """A value or a statement is too large."""
+
+
+class OperationalError(DatabaseError):
+    """SQLite has rejected the statement, or the cluster could not run it."""
+
+
+class SessionLostError(OperationalError):
+    """A failover has ended a session that cannot renew itself. Call `Connection.reset_session`."""
+
+
+class IntegrityError(DatabaseError):
+    """A constraint has failed."""
+
+
+class InternalError(DatabaseError):
+    """SQLite has reported an internal error."""
+
+
+class ProgrammingError(DatabaseError):
+    """An argument is invalid, or the call is not allowed in this state."""
+
+
+class NotSupportedError(DatabaseError):
+    """DB-API requires this class. Nothing raises it."""
+
+
+# The codes of dqlite-client.h.
+_ERROR = 1
+_CLASSES: dict[int, type[Error]] = {2: ProgrammingError, 4: DataError, 12: SessionLostError}
+_OUTCOMES: dict[int, Outcome] = {1: "not committed", 2: "committed", 3: "unknown"}
+# The primary result codes of SQLite for which sqlite3 does not raise OperationalError.
+_SQLITE_CLASSES: dict[int, type[Error]] = {
+    2: InternalError, 11: DatabaseError, 12: InternalError, 18: DataError, 19: IntegrityError, 20: IntegrityError,
+    21: InterfaceError, 23: DatabaseError, 25: InterfaceError, 26: DatabaseError,
+}
+# The library's messages give advice in the terms of C.
+_TERMS = {
+    "return DQLITE_CLIENT_OK to commit, or another value to roll back": "return to commit, or raise to roll back",
+    "; use dqlite_client_prepare(), and bind it": "; use execute()",
+    "use make install-c TLS=openssl": "install the package without DQLITE_TLS=no",
+    "DQLITE_CLIENT_CALL_TIMEOUT_MS": "the call timeout, Connection.timeout",
+    "dqlite_client_": "",
+}
+
+
+def make_error(
+    code: int, message: bytes, sqlite_code: int = 0, outcome: int = 1, is_temporary: int = 0, is_overload: int = 0
+) -> Error:
+    """Returns the exception for an error of the C library."""
+    kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _ERROR else _CLASSES.get(code)
+    text = re.sub("|".join(map(re.escape, _TERMS)), lambda term: _TERMS[term[0]], message.decode(errors="replace"))
+    error = (kind or OperationalError)(text)
+    error.outcome, error.sqlite_errorcode = _OUTCOMES[outcome], sqlite_code or None
+    error.is_temporary, error.is_overload = bool(is_temporary), bool(is_overload)
+    return error

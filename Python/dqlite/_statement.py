@@ -1,0 +1,65 @@
+"""Prepared statements, and their parameters."""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Protocol
+
+from . import _library
+from ._errors import ProgrammingError
+
+# As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
+CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
+_BLANKS = r"(?:[ \t\n\f\r\ufeff;]|--[^\n]*|/\*.*?(?:\*/|\Z))*+"
+_FIRST_WORD = re.compile(_BLANKS + r"(\w+|.?)", re.DOTALL)
+
+
+class _Indexable(Protocol):
+    def __len__(self) -> int: ...
+    def __getitem__(self, index: int, /) -> object: ...
+
+
+Parameters = _Indexable | Mapping[str, object]
+
+
+def first_word(sql: str) -> str:
+    """Returns the first word in uppercase, or "" if there is no statement."""
+    match = _FIRST_WORD.match(sql)
+    return match[1].upper() if match else ""
+
+
+class Statement:
+    """One statement. Creating it takes a round trip."""
+
+    __slots__ = "handle", "names", "only_reads", "sql", "verb"
+
+    def __init__(self, client: _library.Client, sql: str) -> None:
+        if "\0" in sql:
+            raise ProgrammingError("the SQL contains NUL; only a parameter can")
+        self.only_reads, rest = _library.scan(sql)
+        if first_word(rest):
+            raise ProgrammingError("the SQL has several statements; use executescript()")
+        self.sql, self.verb = sql, first_word(sql)
+        self.handle = client.prepare(sql)
+        self.names = self.handle.parameter_names()
+
+    def values(self, parameters: Any) -> tuple[object, ...]:
+        """Returns a value for each parameter of the statement."""
+        if type(parameters) is not tuple:
+            if type(parameters) is not list and isinstance(parameters, Mapping):
+                return tuple(_look_up(name, parameters) for name in self.names)
+            if not hasattr(parameters, "__getitem__"):
+                raise ProgrammingError(f"parameters must be a sequence or a mapping, not {type(parameters).__name__}")
+            parameters = tuple(parameters)
+        if len(parameters) != len(self.names):
+            raise ProgrammingError(f"the statement has {len(self.names)} parameters, but got {len(parameters)} values")
+        values: tuple[object, ...] = parameters
+        return values
+
+
+def _look_up(name: str | None, parameters: Mapping[str, object]) -> object:
+    if name is None:
+        raise ProgrammingError("a mapping needs parameters with names, such as :id")
+    try:
+        return parameters[name[1:]]
+    except LookupError:
+        raise ProgrammingError(f"the parameter {name} has no value") from None
