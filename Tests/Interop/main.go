@@ -156,7 +156,8 @@ func main() {
 	switch {
 	case len(os.Args) == 2:
 		checks := concat(
-			requestChecks, valueChecks, statementChecks, transactionChecks, errorChecks, resultChecks, rawChecks)
+			requestChecks, valueChecks, statementChecks, transactionChecks, commitChecks, errorChecks, resultChecks,
+			rawChecks)
 		os.Exit(run(checks, T{address: os.Args[1]}))
 	case len(os.Args) == 3 && os.Args[2] == "restarted":
 		os.Exit(run(restartChecks, T{address: os.Args[1]}))

@@ -62,6 +62,18 @@ final class Writer: @unchecked Sendable {
         if self.connection.hasChanges, let change = self.change { self.connection.resetChanges(explaining: change) }
     }
 
+    /// Does the same even if the table of that statement is gone. This is slower, because SQLite reads the schema again.
+    func clearChanges() throws(EngineError) {
+        self.forgetChanges()
+        let connection = self.connection
+        guard connection.hasChanges else { return }
+        _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, 0)
+        defer { _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, connection.restoresDump ? 0 : 1) }
+        try connection.readingSchema(leniently: true) { () throws(EngineError) in
+            try connection.execute("EXPLAIN DELETE FROM main.sqlite_master")
+        }
+    }
+
     /// Removes what the session has left on the connection, except for the values that the next one sets.
     ///
     /// - Returns: `false` if that is impossible, so that the connection must be closed.

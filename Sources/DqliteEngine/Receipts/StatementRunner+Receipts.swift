@@ -42,30 +42,34 @@ extension StatementRunner {
     func endWrite(with response: Execution.Response?) {
         let execution = self.running
         guard execution.effects.isWriting, let write = execution.context.write else { return }
-        let receipt = execution.effects.needsReceipt ? Self.receipt(of: write, response) : nil
+        let receipt = execution.effects.needsReceipt ? self.receipt(of: write, response) : nil
         (execution.effects.isWriting, execution.effects.needsReceipt) = (false, false)
         if receipt != nil { self.database.parts.writeSessions.withLock { $0.noteWritten(write) } }
         self.database.endWrite(receipt, generation: self.overlay?.generation)
     }
 
-    private static func receipt(of write: WriteID, _ response: Execution.Response?) -> Receipt {
+    private func receipt(of write: WriteID, _ response: Execution.Response?) -> Receipt {
         var receipt = Receipt(session: write.session, sequence: write.sequence)
         switch response {
         case .result(let result): receipt.anyResponse = .result(result)
-        case .failure(let error), .rejection(let error): receipt.anyResponse = Self.failure(error)
-        case .stopped(let reason, _): receipt.anyResponse = Self.failure(EngineError(reason))
+        case .failure(let error), .rejection(let error): receipt.anyResponse = self.receipt(of: error)
+        case .stopped(let reason, _): receipt.anyResponse = self.receipt(of: EngineError(reason))
         // The rows of a write are held, unless it has no columns.
-        case .rows: receipt.rows = [[]]
+        case .rows: receipt.rows = [self.running.context.wantsSessionState ? self.trailerOfStatement : []]
         case .heldRows(let held): if held.size <= Self.maximumReceiptSize { receipt.rows = held.parts }
         case .statement, .empty, .lost, nil: break
         }
         return receipt
     }
 
-    private static func failure(_ error: EngineError) -> Receipt.AnyResponse {
+    private var trailerOfStatement: [UInt8] { self.running.run.statement.map(self.trailer(of:)) ?? [] }
+
+    private func receipt(of error: EngineError) -> Receipt.AnyResponse {
         // RAISE(FAIL) can produce a message of any length.
         let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
-        return .failure(FailureResponse(code: error.code, message: message, outcome: .committed))
+        var failure = FailureResponse(code: error.code, message: message, outcome: .committed)
+        if self.running.context.wantsSessionState { failure.end = self.end }
+        return .failure(failure)
     }
 
     /// Returns the response of an earlier write.
@@ -74,7 +78,10 @@ extension StatementRunner {
         let wantsRows = self.running.kind == .query || self.running.kind == .querySQL
         switch receipt.anyResponse {
         case .result(let result) where !wantsRows: return .result(result)
-        case .failure(let failure): throw EngineError(code: failure.code, quoting: failure.message, outcome: .committed)
+        case .failure(let failure):
+            var error = EngineError(code: failure.code, quoting: failure.message, outcome: .committed)
+            error.end = failure.end
+            throw error
         case nil where wantsRows && !receipt.rows.isEmpty:
             return .heldRows(HeldResult(parts: receipt.rows, memory: self.database.parts.sessionMemory))
         default:

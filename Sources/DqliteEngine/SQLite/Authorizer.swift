@@ -73,6 +73,11 @@ final class Authorizer {
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
     var hasAllowedQueryOnly = false
+    /// How often a statement may have changed a setting that outlasts its transaction. Changes of TEMP objects count if
+    /// they appear while a statement runs, because its traits do not show them.
+    var stateChanges: UInt64 = 0
+    /// Whether `foreign_keys` may differ from its default.
+    private var hasAllowedForeignKeys = false
     /// Whether VACUUM is running. It runs its own statements, including BEGIN and ATTACH of a database without a name,
     /// which the authorizer would otherwise reject.
     var isVacuuming = false
@@ -234,8 +239,7 @@ final class Authorizer {
         case SQLITE_CREATE_TEMP_INDEX, SQLITE_CREATE_TEMP_TABLE, SQLITE_CREATE_TEMP_TRIGGER, SQLITE_CREATE_TEMP_VIEW,
             SQLITE_DROP_TEMP_INDEX, SQLITE_DROP_TEMP_TABLE, SQLITE_DROP_TEMP_TRIGGER, SQLITE_DROP_TEMP_VIEW:
             if self.isStateless { return self.reject(Self.noTemporaryObjects) }
-            (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
-            return true
+            return self.allowsTemporaryChange()
         case SQLITE_PRAGMA:
             // Full-text tables use this PRAGMA when they are read, so allow it on every connection. If a client uses
             // it, the statement still runs on the session's own connection, because `pragmaIsOfDatabase` is `false`.
@@ -292,12 +296,15 @@ final class Authorizer {
     }
 
     private func allowsChange(of database: UnsafePointer<CChar>?) -> Bool {
-        if Self.isTemporary(database) {
-            (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
-            return true
-        }
+        if Self.isTemporary(database) { return self.allowsTemporaryChange() }
         self.findings.changesDatabase = true
         return self.allowsChange()
+    }
+
+    private func allowsTemporaryChange() -> Bool {
+        (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
+        if !self.isCompiling { self.stateChanges += 1 }
+        return true
     }
 
     private func allowsChange() -> Bool {
@@ -406,6 +413,7 @@ final class Authorizer {
             if writes, Self.isTemporary(database) {
                 if self.isStateless { return self.rejectSetting("temp.\(name)") }
                 (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+                self.stateChanges += 1
             }
             return writes ? self.allowsChange() : true
         case .fixed(let result):
@@ -419,6 +427,7 @@ final class Authorizer {
             if self.view == .committed { return self.isForOverlay() }
             self.findings.restoresDump = isBeginning
             (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+            self.stateChanges += 1
             return self.replacePragma(with: nil)
         case .defersReindex:
             self.findings.defersReindex = true
@@ -440,6 +449,7 @@ final class Authorizer {
             // Do not compile this on a shared connection, because some PRAGMAs take effect while they are compiled.
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
+            self.countSetting(name.lowercased(), argument)
             if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
@@ -450,6 +460,16 @@ final class Authorizer {
         case .rejected(let reason):
             return self.reject(reason)
         }
+    }
+
+    private func countSetting(_ name: String, _ argument: String?) {
+        // SQLite resets this one at the end of the transaction.
+        if name == "defer_foreign_keys", sqlite3_get_autocommit(self.connection) == 0 { return }
+        if name == "foreign_keys" {
+            if PragmaPolicy.isDefault(name, argument: argument), !self.hasAllowedForeignKeys { return }
+            self.hasAllowedForeignKeys = true
+        }
+        self.stateChanges += 1
     }
 
     private func rejectSetting(_ name: String) -> Bool {

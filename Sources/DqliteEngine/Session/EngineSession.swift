@@ -367,7 +367,7 @@ extension EngineSession {
         self.state.withLock { state in
             // Only an idle session's connections and statements may be used here.
             guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned, self.runner.abort == nil,
-                self.runner.stateLoss == nil
+                self.runner.stateLoss == nil, self.runner.goTransaction != .abandoned
             else { return .impossible }
             return .possible(number.flatMap { self.runner.registry[$0] })
         }
@@ -445,9 +445,11 @@ extension EngineSession {
     private func fail(_ operation: Execution, _ reason: StopReason) {
         var error = EngineError(reason)
         error.awaitedWriteLock = self.runner.isLockedOut(operation)
+        let isAbandoned = self.runner.abandonsTransactionInGo(operation)
         operation.sink.failure(error)
-        // Pass `nil`, because the failure does not affect an open transaction.
-        if let slice = self.delivered(isInTransaction: nil) { self.putBack(slice) }
+        // Pass `nil`, because the failure itself does not affect an open transaction.
+        if let slice = self.delivered(isInTransaction: nil) { return self.putBack(slice) }
+        if isAbandoned { self.abortTransaction(because: reason, includingAutocommit: false) }
     }
 
     /// Passes a slice to a pool thread.

@@ -113,6 +113,8 @@ final class Execution: @unchecked Sendable {
         var hasChangedSession = false
         /// Whether a transaction is open, as far as the client can tell from the statements that have succeeded.
         var expectsTransaction = false
+        /// Whether a statement has begun a transaction. Only requests from go-dqlite record this.
+        var hasBegunTransaction = false
         /// Whether a statement has ended a transaction by committing it, even if it had no changes.
         var hasEndedWithCommit = false
         /// Whether an earlier request had the same exactly-once numbers.
@@ -147,6 +149,8 @@ final class Execution: @unchecked Sendable {
     var batch: AtomicBatch?
     /// How often the request has asked for the write lock. Outside of a transaction, each statement does.
     var turns: Int = 0
+    /// The state of the session before the request, if its client has asked for the state.
+    var earlierState: SessionState?
     var run = Run()
     var gate = Gate()
     var effects = Effects()

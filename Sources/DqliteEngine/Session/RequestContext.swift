@@ -21,6 +21,12 @@ package struct RequestContext: Hashable, Sendable {
     package var wantsDeclaredTypes = false
     /// Whether the last response has a `StatementEnd`.
     package var wantsEnd = false
+    /// Whether that `StatementEnd` has the state of the session.
+    package var wantsSessionState = false
+    /// If set, the request runs nothing, and makes the counts of the session continue from this state.
+    package var resumedState: SessionState?
+    /// Whether the client has opened its database as go-dqlite does.
+    package var isFromGo = false
     /// Whether the result of a query on the session's snapshot has a digest.
     package var wantsDigest = false
     /// Whether the body of a QuerySQL request is that of an AtomicBatchRequest or an OptimisticBatchRequest.
@@ -58,6 +64,7 @@ package struct RequestContext: Hashable, Sendable {
         (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
         (self.wantsDeclaredTypes, self.acceptsEarlyResponse) = (header.wantsDeclaredTypes, header.acceptsEarlyResponse)
         (self.wantsEnd, self.wantsDigest) = (header.wantsEnd, header.wantsDigest && header.holdsSnapshot)
+        self.wantsSessionState = header.wantsEnd && header.wantsSessionState
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
         if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }

@@ -89,7 +89,8 @@ extension StatementRunner {
 
     /// Returns the response of a batch whose statements have all run.
     func endBatch() -> SliceEnd {
-        let parts = self.running.batch.take()?.parts(ofSize: self.configuration.partSize) ?? []
+        var parts = self.running.batch.take()?.parts(ofSize: self.configuration.partSize) ?? []
+        if self.hasNewSessionState, let last = parts.indices.last { parts[last] += self.trailer(changesRows: false) }
         return .finished(.heldRows(HeldResult(parts: parts, memory: self.database.parts.sessionMemory)))
     }
 

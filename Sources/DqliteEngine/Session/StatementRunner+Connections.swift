@@ -166,6 +166,7 @@ extension StatementRunner {
         let connection = writer.connection
         self.lastInsertRowID = sqlite3_last_insert_rowid(connection.handle)
         self.counts = connection.counts
+        self.stateChanges += exchange(&connection.authorizer.stateChanges, with: 0)
         self.stopFlag.attach(nil)
         self.registry.forgetCompiled()
         if self.execution?.run.view == .overlay { self.execution?.run.statement = nil }

@@ -21,6 +21,7 @@ extension StatementRunner {
             self.noteChanges(of: statement)
         }
         if statement.traits.contains(.mayCommit), !self.isInTransaction { execution.effects.hasEndedWithCommit = true }
+        if execution.context.isFromGo { self.noteEndInGo() }
         if !execution.context.isBatch { execution.effects.expectsTransaction = self.isInTransaction }
         self.transactionEnd = nil
     }
@@ -39,7 +40,9 @@ extension StatementRunner {
         let execution = self.running
         guard execution.context.wantsEnd, execution.context.resolvesAfter == nil else { return nil }
         let hasCommitted = execution.effects.commits != nil || execution.effects.hasEndedWithCommit
-        return StatementEnd(inTransaction: self.isInTransaction, hasCommitted: hasCommitted)
+        var end = StatementEnd(inTransaction: self.isInTransaction, hasCommitted: hasCommitted)
+        end.session = self.sessionState
+        return end
     }
 
     /// Returns the bytes that follow the rows of a statement that has ended.
@@ -50,10 +53,17 @@ extension StatementRunner {
             rows.digest = digest.bytes
             return rows.protobufBytes()
         }
-        guard execution.context.wantsEnd, !execution.context.isBatch, execution.run.view == .overlay else { return [] }
+        guard execution.context.wantsEnd, !execution.context.isBatch,
+            execution.run.view == .overlay || self.hasNewSessionState
+        else { return [] }
+        return self.trailer(changesRows: statement.traits.contains(.changesRows))
+    }
+
+    /// Returns the field `end` of a RowsResponse.
+    func trailer(changesRows: Bool) -> [UInt8] {
         self.noteCommits()
         guard var end = self.end else { return [] }
-        if statement.traits.contains(.changesRows) {
+        if changesRows {
             let result = self.result
             (end.changesRows, end.lastInsertRowID, end.rowsAffected) = (
                 true, result.lastInsertRowID, result.rowsAffected

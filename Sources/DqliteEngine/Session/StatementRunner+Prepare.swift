@@ -124,7 +124,10 @@ extension StatementRunner {
             )
             // Like SQLite's own settings, this takes effect when the PRAGMA is compiled.
             if let restoresDump = connection.authorizer.findings.restoresDump { connection.restoresDump = restoresDump }
-            if let timeout = connection.authorizer.findings.busyTimeout { self.writeTimeout = .milliseconds(timeout) }
+            if let timeout = connection.authorizer.findings.busyTimeout {
+                self.writeTimeout = .milliseconds(timeout)
+                self.stateChanges += 1
+            }
             // SQLite reads the schema when it compiles the first statement, so measure the connection only now.
             if connection.view == .overlay, let size = connection.takeNewSize() {
                 self.database.overlayOpened(by: self.number, memory: size)

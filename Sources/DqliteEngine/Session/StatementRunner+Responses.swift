@@ -56,6 +56,11 @@ extension StatementRunner {
         let isChecking = execution.batch?.isChecking == true
         let position = self.abandonBatch()
         if losesShownWrite || reason.map(self.rollsBack) == true { self.overlay?.connection.rollBack() }
+        if self.abandonsTransactionInGo(execution) {
+            self.overlay?.connection.rollBack()
+            // Programs compare the message with SQLite's, so it must not mention the rollback.
+            execution.effects.expectsTransaction = false
+        }
         switch (error, reason) {
         case (.lost(let loss), _), (_, .overlayLost(let loss)?): return .lost(loss)
         case (_, let reason?): return .stopped(reason, moment)
@@ -141,12 +146,14 @@ extension StatementRunner {
         self.execution = nil
         switch response {
         case .failure(var error):
-            error.end = end
+            error.end = end ?? error.end
             sink.failure(error)
         case .rows: _ = sink.endPart(more: false)
         case .result(let response):
             if case .begins = role { sink.turn(self.beginTurn()) } else { sink.result(response) }
-        case .statement(let response): sink.statement(response)
+        case .statement(var response):
+            if end?.session != nil { response.end = end }
+            sink.statement(response)
         case .empty: sink.empty()
         case .heldRows, .rejection, .stopped, .lost: preconditionFailure("`finish` replaces this response")
         }

@@ -30,6 +30,7 @@ extension StatementRunner {
                 if execution.context.isBatch, execution.batch?.script == nil { return self.endBatch() }
                 execution.stage = .compile
             case .compile:
+                if let state = execution.context.resumedState { return try self.resume(from: state, at: thread) }
                 self.beginCall()
                 self.stopFlag.takeTurns()
                 // Check the transaction before compiling the statement, because some PRAGMAs take effect while they are
@@ -46,6 +47,7 @@ extension StatementRunner {
                 case .needsPool: return .moves(.pool(execution.firstSlice))
                 }
             case .writeLock:
+                try self.checkAbandonedTransaction(before: self.current.statement, on: self.current.connection)
                 if let ticket = try self.acquireWriteLock() {
                     execution.stage = .awaitsWriteLock
                     return .waitsForWriteLock(ticket)
@@ -66,6 +68,8 @@ extension StatementRunner {
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
                     (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
                 }
+                // The authorizer does not see the runs of a compiled statement, and a failed run can leave changes.
+                if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) { self.stateChanges += 1 }
                 try self.bind()
                 try self.work(for: statement, on: connection)
                 let isCheck = execution.batch?.isChecking == true

@@ -44,6 +44,9 @@ final class StatementRunner: @unchecked Sendable {
     var lastInsertRowID: Int64 = 0
     /// The numbers of changed rows of the previous overlay connection.
     var counts = Connection.ChangeCounts()
+    /// The version of the session's state, without the part that the authorizer of ``overlay`` has counted.
+    var stateChanges: UInt64 = 0
+    var goTransaction = GoTransaction.none
     var registry = StatementRegistry()
     /// How long the session waits for the write lock.
     var writeTimeout: Duration
@@ -117,6 +120,8 @@ final class StatementRunner: @unchecked Sendable {
         if execution.kind != .finalize { self.noteStatement(of: execution) }
         self.noteTurn(of: execution)
         execution.effects.expectsTransaction = self.isInTransaction
+        execution.earlierState = self.sessionState
+        if self.goTransaction == .open, !self.isInTransaction { self.goTransaction = .none }
         (execution.gate.term, execution.gate.isProven) = (self.database.newestTerm, execution.context.isCurrent)
     }
 
@@ -239,8 +244,8 @@ final class StatementRunner: @unchecked Sendable {
     func rollBack(because reason: StopReason) {
         self.reportStop(reason)
         self.overlay?.connection.rollBack()
-        self.abort = EngineError(reason)
-        self.transactionEnd = self.abort
+        self.transactionEnd = EngineError(reason)
+        if self.goTransaction != .abandoned { self.abort = self.transactionEnd }
         self.releaseWriteLockUnlessWriting()
         self.checkOverlay()
     }

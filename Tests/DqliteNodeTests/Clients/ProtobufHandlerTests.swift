@@ -22,6 +22,7 @@ import Testing
         response.servesLocalReads = true
         response.features = [
             .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
+            .sessionState,
         ]
         if hasTurns { response.features.append(.turns) }
         return .database(response)

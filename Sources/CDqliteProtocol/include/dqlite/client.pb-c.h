@@ -251,7 +251,7 @@ struct  Dqlite__OpenRequest
    */
   uint64_t flags;
   /*
-   * Ignored. go-dqlite sends "volatile".
+   * go-dqlite sends "volatile". In the dqlite encoding, this name selects the rules for its transactions.
    */
   char *vfs;
 };

@@ -17,6 +17,8 @@ package struct RequestEnvelope: Sendable {
     private(set) var checksReads = false
     /// The role of a BeginTurnRequest or a ReplayRequest, which the engine runs like an ExecSQLRequest.
     private(set) var turn: TurnRole?
+    /// The state in a ResumeSessionRequest, which the engine runs like an ExecSQLRequest without SQL.
+    private(set) var resumedState: SessionState?
 
     private static let begin: ByteBuffer = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
 
@@ -28,6 +30,9 @@ package struct RequestEnvelope: Sendable {
         if header.anyKind == .replay { (self.header.anyKind, self.turn) = (.execSQL, .replays) }
         if header.anyKind == .beginTurn, case .beginTurn(let begin)? = try? self.decodedBody() {
             (self.header.anyKind, self.turn, self.body) = (.execSQL, .begins(ticket: begin.ticket), Self.begin)
+        }
+        if header.anyKind == .resumeSession, case .resumeSession(let resume)? = try? self.decodedBody() {
+            (self.header.anyKind, self.resumedState, self.body) = (.execSQL, resume.state, ByteBuffer())
         }
         // A request that cannot be decoded stays as it is, and fails when it runs.
         guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,

@@ -33,7 +33,7 @@ package struct RequestScheduler {
             let timeout = self.deadline.map { max(Duration($0 - now), .zero) }
             var context = RequestContext(self.envelope.header, timeout: timeout)
             (context.isBatch, context.checksReads) = (self.envelope.isBatch, self.envelope.checksReads)
-            context.turn = self.envelope.turn
+            (context.turn, context.resumedState) = (self.envelope.turn, self.envelope.resumedState)
             return context
         }
 

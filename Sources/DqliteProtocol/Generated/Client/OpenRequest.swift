@@ -11,7 +11,7 @@ public struct OpenRequest: Hashable, Sendable {
     public var name: String
     /// Ignored.
     public var flags: UInt64
-    /// Ignored. go-dqlite sends "volatile".
+    /// go-dqlite sends "volatile". In the dqlite encoding, this name selects the rules for its transactions.
     public var vfs: String
 
     @inlinable

@@ -26,6 +26,8 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     private var memory: RequestMemory.Share
     /// The sink for the results of the open database's session, or `nil` if no database is open.
     private var database: ResultSink?
+    /// The settings of all statements.
+    private var settings = RequestContext()
     /// The last response that was ready immediately. The next one reuses its memory.
     private var response = ByteBuffer()
     /// The context, or `nil` once the connection is closing.
@@ -171,7 +173,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             return self.fail(.malformed("\(error)"), context: context)
         }
         switch message.anyBody {
-        case .open(let open): self.open(open.name, context: context)
+        case .open(let open): self.open(open, context: context)
         case .leader where self.isLegacy: self.respondToLegacyLeader(context: context)
         case .connect(let connect): self.rejectMember(connect, context: context)
         default:
@@ -194,20 +196,25 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             }
             sink.begin(framing)
             let isDone = try sink.session.run(
-                kind, revision: frame.header.revision, body: frame.body, context: RequestContext(), sink: sink
+                kind, revision: frame.header.revision, body: frame.body, context: self.settings, sink: sink
             ) { $0.run(kind, frame.body, framing, response: &self.response) }
             if isDone { self.finish(with: self.response, isFailure: false, context: context) }
         } catch {
             self.fail(error, context: context)
-            if error == .isReceiving || self.database?.session.isEnded == true { self.close(context: context) }
+            // The engine has not seen the request. If it was COMMIT or ROLLBACK, Go's pool would reuse the transaction.
+            let mayKeepTransaction = self.settings.isFromGo && error.code == FailureCode.notAuthorized
+            if error == .isReceiving || self.database?.session.isEnded == true || mayKeepTransaction {
+                self.close(context: context)
+            }
         }
     }
 
-    private func open(_ name: String, context: ChannelHandlerContext) {
+    private func open(_ request: OpenRequest, context: ChannelHandlerContext) {
         do throws(EngineError) {
             try self.caller(context).admit(RequestContext())
             guard self.database == nil else { throw .databaseIsOpen }
-            let session = try self.caller(context).openSession(database: name, isStateless: false)
+            let session = try self.caller(context).openSession(database: request.name, isStateless: false)
+            self.settings.isFromGo = request.vfs == "volatile"
             let connection = NIOLoopBound(self, eventLoop: context.eventLoop)
             self.database = ResultSink(
                 session: session, budget: self.budget, maximumSize: self.node.limits.frameSize, channel: context.channel

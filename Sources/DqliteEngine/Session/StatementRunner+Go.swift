@@ -1,0 +1,73 @@
+internal import DqliteProtocol
+internal import DqliteSQL
+
+/// Ends a transaction that a Go program takes for ended, although SQLite has kept it (rule 35).
+///
+/// After a failed `Tx.Commit`, `database/sql` returns the connection to its pool, and go-dqlite sends no ROLLBACK. The
+/// writes of the next user would succeed in the old transaction, and would never be committed.
+extension StatementRunner {
+    enum GoTransaction {
+        /// The session has no transaction, or one that the program's own SQL has begun.
+        case none
+        /// The transaction has begun with the request that `DB.Begin` sends.
+        case open
+        /// The node has ended the transaction, and the client has not sent ROLLBACK since. A program that sends the
+        /// driver's requests by hand may believe that it is still open.
+        case abandoned
+    }
+
+    /// Call this after a statement has succeeded, and before `expectsTransaction` reflects it.
+    func noteEndInGo() {
+        let execution = self.running
+        if self.goTransaction == .abandoned { self.goTransaction = .none }
+        guard self.isInTransaction, !execution.effects.expectsTransaction else { return }
+        execution.effects.hasBegunTransaction = true
+        if execution.isExec(of: "BEGIN") { self.goTransaction = .open }
+    }
+
+    /// Returns `true` if a request that has failed leaves a transaction that nothing would end. Roll it back then.
+    func abandonsTransactionInGo(_ execution: Execution) -> Bool {
+        guard execution.context.isFromGo, self.isInTransaction else { return false }
+        let endsTransaction =
+            execution.effects.hasBegunTransaction
+            ? execution.hasCommitAhead
+            : self.goTransaction == .open && (execution.isExec(of: "COMMIT") || execution.isExec(of: "ROLLBACK"))
+        if endsTransaction { self.goTransaction = .abandoned }
+        return endsTransaction
+    }
+
+    /// Lets only ROLLBACK follow an abandoned transaction. Any other statement would run outside of it.
+    func checkAbandonedTransaction(before statement: Statement, on connection: Connection) throws(EngineError) {
+        guard self.goTransaction == .abandoned else { return }
+        guard statement.traits.contains(.isTransactionControl), SQLText.hasRollback(statement.sql) else {
+            // With this code, `database/sql` discards the connection. It repeats the call only if it is one of the pool.
+            throw EngineError(
+                code: FailureCode.notLeader,
+                message: "the statement was not run, because an earlier request could not commit its transaction, "
+                    + "which was rolled back; send ROLLBACK, or connect again")
+        }
+        guard !self.isInTransaction else { return }
+        // SQLite rejects a ROLLBACK without a transaction.
+        connection.isBrief = false
+        connection.progress.begin(isBrief: false)
+        try connection.execute("BEGIN")
+    }
+}
+
+extension Execution {
+    /// Returns `true` if the request is ExecSQL with exactly this text.
+    fileprivate func isExec(of sql: String) -> Bool {
+        self.kind == .execSQL && self.script.sql?.elementsEqual(sql.utf8) == true
+    }
+
+    /// Whether the current statement or a later one is COMMIT.
+    fileprivate var hasCommitAhead: Bool {
+        guard let rest = self.script.sql?[self.script.offset...] else { return false }
+        if SQLText.mayCommit(String(decoding: rest, as: UTF8.self)) { return true }
+        // A quote or a trigger that is never closed swallows the COMMIT at the end.
+        guard case .compile = self.stage else { return false }
+        let pieces = rest.split(separator: UInt8(ascii: ";")).dropFirst()
+        let last = pieces.last { !SQLText.isBlank(UnsafeRawBufferPointer(rebasing: $0)) }
+        return last.map { SQLText.mayCommit(String(decoding: $0, as: UTF8.self)) } ?? false
+    }
+}

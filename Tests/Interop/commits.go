@@ -1,0 +1,118 @@
+package main
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+)
+
+const badBook = "INSERT INTO book VALUES (7)"
+
+// commitChecks test the calls that follow a transaction that could not be committed.
+var commitChecks = []check{
+	{"writes after a failed transaction are stored", func(t *T) {
+		commit := func(statements string) func(*sql.DB) error {
+			return func(db *sql.DB) error {
+				tx, err := db.Begin()
+				t.must(err)
+				defer tx.Rollback()
+				t.exec(tx, statements)
+				return tx.Commit()
+			}
+		}
+		script := func(text string) func(*sql.DB) error {
+			return func(db *sql.DB) error {
+				_, err := db.Exec(text)
+				return err
+			}
+		}
+		const foreignKey = "FOREIGN KEY constraint failed"
+		for _, c := range []struct {
+			name    string
+			fail    func(*sql.DB) error
+			message string
+		}{
+			{"deferred key", commit(badBook), foreignKey},
+			{"defer_foreign_keys", commit("PRAGMA defer_foreign_keys = ON; INSERT INTO review VALUES (7)"), foreignKey},
+			{"restarted transaction", commit("ROLLBACK; BEGIN IMMEDIATE; " + badBook), foreignKey},
+			{"refused script", script("BEGIN; " + badBook + "; COMMIT"), foreignKey},
+			{"wrong script", script("BEGIN IMMEDIATE; " + badBook + "; DELETE FROM x; END;"), "no such table: x"},
+			{"open quote", script("BEGIN; " + badBook + "; SELECT '; COMMIT;"), `unrecognized token: "'; COMMIT;"`},
+		} {
+			db, other := t.library(), t.open("commits.db")
+			db.SetMaxOpenConns(1)
+			insert, err := db.Prepare("INSERT INTO audit VALUES (?)")
+			t.must(err)
+			if err := c.fail(db); err == nil || err.Error() != c.message {
+				t.errorf("%s: got %v, want %q", c.name, err, c.message)
+			}
+			// The failed connection is idle in its pool, and must not hold the write lock.
+			t.exec(other, "INSERT INTO audit VALUES (0)")
+			for i := 1; i < 50; i++ {
+				_, err := insert.Exec(i)
+				t.must(err)
+			}
+			equal(t, c.name+": stored", t.scalar(other, "SELECT count(*) FROM audit"), int64(50))
+
+			_ = c.fail(db)
+			equal(t, c.name+": books", t.scalar(db, "SELECT count(*) FROM book"), int64(0))
+			_ = c.fail(db)
+			t.must(commit("INSERT INTO audit VALUES (50)")(db))
+			equal(t, c.name+": later", t.scalar(other, "SELECT count(*) FROM audit"), int64(51))
+			db.Close()
+			other.Close()
+		}
+	}},
+	{"ROLLBACK succeeds after a failed COMMIT", func(t *T) {
+		conn, done := t.refusedCommit("BEGIN")
+		defer done()
+		t.exec(conn, "ROLLBACK")
+		t.exec(conn, "INSERT INTO author VALUES (7)")
+		equal(t, "books", t.scalar(conn, "SELECT count(*) FROM book"), int64(0))
+	}},
+	{"a correction after the driver's own requests is an error", func(t *T) {
+		conn, done := t.refusedCommit("BEGIN")
+		defer done()
+		if _, err := conn.ExecContext(t.context(), "INSERT INTO author VALUES (7)"); !errors.Is(err, driver.ErrBadConn) {
+			t.errorf("correction: got %v, want a bad connection", err)
+		}
+		if _, err := conn.ExecContext(t.context(), "COMMIT"); err == nil {
+			t.errorf("the second COMMIT has succeeded")
+		}
+		db := t.open("commits.db")
+		defer db.Close()
+		equal(t, "authors", t.scalar(db, "SELECT count(*) FROM author"), int64(0))
+	}},
+	{"a transaction of the program's own SQL can be corrected", func(t *T) {
+		conn, done := t.refusedCommit("BEGIN IMMEDIATE")
+		defer done()
+		t.exec(conn, "INSERT INTO author VALUES (7)")
+		t.exec(conn, "COMMIT")
+		db := t.open("commits.db")
+		defer db.Close()
+		equal(t, "books", t.scalar(db, "SELECT count(*) FROM book"), int64(1))
+	}},
+}
+
+// library returns a pool for empty tables, of which one has a deferred key and one has an immediate key.
+func (t *T) library() *sql.DB {
+	db := t.open("commits.db")
+	t.exec(db, `
+		CREATE TABLE IF NOT EXISTS author (id INTEGER PRIMARY KEY);
+		CREATE TABLE IF NOT EXISTS book (author REFERENCES author DEFERRABLE INITIALLY DEFERRED);
+		CREATE TABLE IF NOT EXISTS review (author REFERENCES author);
+		CREATE TABLE IF NOT EXISTS audit (n);
+		DELETE FROM book; DELETE FROM author; DELETE FROM audit`)
+	return db
+}
+
+// refusedCommit returns a connection whose COMMIT has just failed because of a deferred key.
+func (t *T) refusedCommit(begin string) (*sql.Conn, func()) {
+	t.library().Close()
+	conn, done := t.conn("commits.db")
+	t.exec(conn, begin)
+	t.exec(conn, badBook)
+	_, err := conn.ExecContext(t.context(), "COMMIT")
+	t.fails("COMMIT", err, 787, "FOREIGN KEY")
+	return conn, done
+}
