@@ -27,6 +27,7 @@ extension DqliteConnection {
     /// would swallow the next writes. Such a transaction is therefore rolled back.
     func finish(_ call: ManualTransaction.Call, _ sql: String, after error: DqliteError) async {
         var isOpen: Bool? = error.end?.inTransaction ?? (error.server?.reportsRollback == true ? false : nil)
+        var isClosed = false
         if isOpen != false, error.wasStoppedOnNode {
             if self.manualTransaction.withLock({ $0.belongs(to: call) }) {
                 await self.rollBack(file: error.file, line: error.line)
@@ -34,12 +35,15 @@ extension DqliteConnection {
             } else if SQLText.mayBegin(sql), ManualTransaction.mayEnd(sql) {
                 // After "COMMIT; BEGIN", the open transaction can be the old one or the new one.
                 await self.close()
-                isOpen = false
+                (isOpen, isClosed) = (false, true)
             }
         }
         let wasSent: Bool = error.server != nil || error.outcome != .notCommitted
         self.changeManualTransaction { transaction in
-            transaction.failed(sql, mayHaveRun: error.wasStoppedOnNode || wasSent && SQLText.hasSeveralStatements(sql))
+            transaction.failed(
+                sql, mayHaveRun: error.wasStoppedOnNode || wasSent && SQLText.hasSeveralStatements(sql),
+                hasCommitted: error.end?.hasCommitted)
+            if isClosed, transaction.hasWrites { transaction.hasLostWrites = true }
             transaction.end(call, isOpen: isOpen)
         }
     }
@@ -48,20 +52,28 @@ extension DqliteConnection {
     /// the closure has succeeded, but has left writes in an open transaction.
     func close<Value>(after result: Result<Value, any Error>, _ file: String, _ line: Int) async throws -> Value {
         var result: Result<Value, any Error> = result
-        if case .success = result, self.manualTransaction.withLock({ $0.hasWrites }), (try? self.checkOpen()) != nil,
-            case let failure = await self.rollBack(file: file, line: line),
-            // ROLLBACK has this error if no transaction is open.
-            failure?.server?.extendedResultCode != FailureCode.error
-        {
-            result = .failure(
-                DqliteError(
-                    .transactionEnded, outcome: failure == nil ? .notCommitted : .unknown,
-                    reason: "the closure has left writes in an open transaction, which is now rolled back; run COMMIT "
-                        + "or ROLLBACK before it returns, or use write", underlyingError: failure, file: file,
-                    line: line))
-        }
+        if case .success = result, let error = await self.discardWrites(file, line) { result = .failure(error) }
         await self.close()
         return try result.get()
+    }
+
+    /// Rolls back writes that the program has not tried to commit. Returns `nil` if there are none.
+    private func discardWrites(_ file: String, _ line: Int) async -> DqliteError? {
+        let transaction = self.manualTransaction.withLock { $0 }
+        var failure: DqliteError?
+        if !transaction.hasLostWrites {
+            guard transaction.hasWrites, (try? self.checkOpen()) != nil else { return nil }
+            failure = await self.rollBack(file: file, line: line)
+            // ROLLBACK has this error if no transaction is open.
+            if failure?.server?.extendedResultCode == FailureCode.error { return nil }
+        }
+        let isInDoubt = transaction.hasLostWrites || transaction.mayHaveCommitted
+        return DqliteError(
+            .transactionEnded, outcome: failure == nil && !isInDoubt ? .notCommitted : .unknown,
+            reason: "the closure has left writes in an open transaction, which is now rolled back"
+                + (isInDoubt ? " unless a script that failed had committed it" : "")
+                + "; run COMMIT or ROLLBACK before it returns, or use write", underlyingError: failure, file: file,
+            line: line)
     }
 }
 

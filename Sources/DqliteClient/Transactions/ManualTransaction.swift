@@ -19,7 +19,13 @@ struct ManualTransaction {
         didSet { if self.levels.isEmpty { self.hasWrites = false } }
     }
     /// Whether a write has succeeded in the transaction, and the program has not tried to end it since.
-    private(set) var hasWrites: Bool = false
+    private(set) var hasWrites: Bool = false {
+        didSet { if !self.hasWrites { self.mayHaveCommitted = false } }
+    }
+    /// Whether a script may have committed these writes and begun another transaction before it failed.
+    private(set) var mayHaveCommitted = false
+    /// Whether the client has closed the connection although the transaction had writes.
+    var hasLostWrites = false
     private var running: Int = 0
     private var begun: Int = 0
 
@@ -59,11 +65,35 @@ struct ManualTransaction {
 
     /// Records a call that has failed.
     ///
-    /// - Parameter mayHaveRun: Whether any of its statements may have had an effect.
-    mutating func failed(_ sql: String, mayHaveRun: Bool) {
-        // If a script has failed before its COMMIT, the node still has the transaction, and says so later.
-        if Self.mayEnd(sql), !SQLText.hasSeveralStatements(sql) || SQLText.mayBegin(sql) { self.hasWrites = false }
-        if mayHaveRun, SQLText.mayBegin(sql) { self.levels = [Level()] }
+    /// - Parameters:
+    ///   - mayHaveRun: Whether any of its statements may have had an effect.
+    ///   - hasCommitted: Whether it has committed a transaction, or `nil` if the node has not said so.
+    mutating func failed(_ sql: String, mayHaveRun: Bool, hasCommitted: Bool?) {
+        if hasCommitted == true || Self.mayEnd(sql) && !SQLText.hasSeveralStatements(sql) { self.hasWrites = false }
+        // Without a later BEGIN, an open transaction is still the old one, and the node says later whether it has one.
+        guard SQLText.mayBegin(sql) else { return }
+        if self.hasWrites {
+            let steps = SQLTransactionStep.all(in: sql)
+            let end = steps.firstIndex { $0 == .begin || self.isEnded(by: $0) }
+            // BEGIN fails in a transaction, so the script has not got any further.
+            if let end, steps[end] == .begin { return }
+            if end == 0, Self.beginsWithEnd(sql) {
+                self.hasWrites = false
+            } else if let end, steps[end] != .rollback, mayHaveRun, hasCommitted == nil {
+                self.mayHaveCommitted = true
+            }
+        }
+        if mayHaveRun { self.levels = [Level()] }
+    }
+
+    private func isEnded(by step: SQLTransactionStep) -> Bool {
+        guard case .release(let name) = step else { return step == .commit || step == .rollback }
+        return self.levels.lastIndex { $0.savepoint == name } == 0
+    }
+
+    private static func beginsWithEnd(_ sql: String) -> Bool {
+        let keywords: [StaticString] = ["COMMIT", "END", "ROLLBACK", "RELEASE"]
+        return SQLText.withBytes(of: sql) { sql in keywords.contains { SQLText.begins(sql, with: $0) } }
     }
 
     /// - Parameter isOpen: Whether the session had a transaction after the call, or `nil` if the node has not said so.

@@ -17,6 +17,9 @@ struct OpenTransactionTests {
             ["BEGIN", "PRAGMA main.user_version = 7"], ["BEGIN; NO; COMMIT", "INSERT INTO t VALUES (1)"],
             ["BEGIN", "WITH s AS (SELECT 1) INSERT INTO t SELECT * FROM s", "BEGIN"],
             ["BEGIN", "INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (1); COMMIT"],
+            ["BEGIN", "INSERT INTO t VALUES (1)", "BEGIN; INSERT INTO t VALUES (2); COMMIT"],
+            ["BEGIN", "INSERT INTO t VALUES (1)", "BEGIN; ROLLBACK; BEGIN"],
+            ["BEGIN", "INSERT INTO t VALUES (1)", "SELECT * FROM missing; ROLLBACK; BEGIN"],
         ]
         try await route.with { client, witness async throws in
             for calls in sessions {
@@ -46,10 +49,39 @@ struct OpenTransactionTests {
             ["BEGIN", "INSERT INTO t VALUES (9)", "INSERT OR ROLLBACK INTO t VALUES (1)"],
             ["SAVEPOINT a; INSERT INTO t VALUES (4); RELEASE SAVEPOINT \"A\"; SAVEPOINT a"],
             ["SAVEPOINT a", "INSERT INTO t VALUES (9)", "ROLLBACK TO a"],
+            ["SAVEPOINT a", "INSERT INTO t VALUES (9)", "BEGIN; COMMIT", "ROLLBACK TO a"],
+            ["BEGIN", "INSERT INTO t VALUES (9)", "ROLLBACK; BEGIN; NO"],
+            ["BEGIN", "INSERT INTO t VALUES (5)", "COMMIT; BEGIN; NO"],
+            ["SAVEPOINT a", "INSERT INTO t VALUES (6)", "RELEASE a; SAVEPOINT a; NO"],
         ]
         try await route.with { client, witness async throws in
             for calls in sessions { try await self.run(calls, on: client) }
-            #expect(try await witness.numbers() == [1, 2, 3, 4])
+            #expect(try await witness.numbers() == [1, 2, 3, 4, 5, 6])
+        }
+    }
+
+    @Test(arguments: Route.writing) func scriptThatMayHaveCommittedHidesNoLoss(route: Route) async throws {
+        let scripts: [DqliteQuery] = [
+            "SELECT * FROM missing; COMMIT; BEGIN", "SAVEPOINT a; NO; COMMIT",
+            "SELECT sum(pause(n > 0)) FROM wide; COMMIT; BEGIN", "SELECT 1; COMMIT; BEGIN; NO",
+        ]
+        try await route.with { client, witness async throws in
+            for script in scripts {
+                var outcome = DqliteError.Outcome.committed
+                do {
+                    try await client.withConnection { connection in
+                        try await connection.execute("BEGIN; INSERT INTO t VALUES (1)")
+                        let isSlow = script.sql.contains("pause")
+                        _ = try? await connection.execute(
+                            script, options: isSlow ? DqliteCallOptions(timeout: .milliseconds(50)) : .defaults)
+                    }
+                } catch let error as DqliteError {
+                    outcome = error.outcome
+                }
+                let isStored = try await witness.numbers() == [1]
+                #expect(isStored == (script.sql == scripts.last?.sql))
+                #expect(outcome != (isStored ? .notCommitted : .committed), "\(script.sql)")
+            }
         }
     }
 
