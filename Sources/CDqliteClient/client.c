@@ -83,6 +83,7 @@ void dqlite_client_close(dqlite_client *client) {
 void dqlc_release(dqlite_client *client) {
     if (--client->references > 0) return;
     if (client->transport.release) client->transport.release(client->transport.context);
+    free(client->renewal.setup);
     free(client->database);
     free(client);
 }
@@ -105,7 +106,8 @@ int dqlc_enter(dqlite_client *client) {
     int status = dqlc_receive_unread(client);
     if (status != DQLITE_CLIENT_OK) return status;
     dqlc_end_watch(client);
-    atomic_store(&client->is_interrupted, false);
+    // The calls of a callback are parts of one call.
+    if (!client->callback.is_active) atomic_store(&client->is_interrupted, false);
     client->call = (struct dqlc_call){.deadline = deadline};
     return DQLITE_CLIENT_OK;
 }

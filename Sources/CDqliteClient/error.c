@@ -78,6 +78,12 @@ bool dqlc_is_about_leader(const struct dqlc_error *error) {
            error->code == DQLITE_CLIENT_PROTOCOL_ERROR;
 }
 
+bool dqlc_may_pass(const struct dqlc_error *error) {
+    if (error->is_mismatch || error->is_overload || error->is_lasting) return false;
+    return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
+           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
+}
+
 int dqlite_client_error_code(const dqlite_client *client) {
     return client ? client->error.code : DQLITE_CLIENT_NO_RESOURCES;
 }
@@ -103,9 +109,6 @@ int dqlite_client_error_is_overload(const dqlite_client *client) {
 }
 
 int dqlite_client_error_is_temporary(const dqlite_client *client) {
-    if (!client || dqlite_client_error_outcome(client) != DQLITE_CLIENT_NOT_COMMITTED) return 0;
-    const struct dqlc_error *error = &client->error;
-    if (error->is_mismatch || error->is_overload || error->is_lasting) return 0;
-    return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
-           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
+    return client && dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED &&
+           dqlc_may_pass(&client->error);
 }

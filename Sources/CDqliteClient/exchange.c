@@ -23,6 +23,11 @@ static int finish(dqlite_client *client) {
     bool has_ended = client->transaction && !client->is_snapshot && call->has_end && !call->is_in_transaction;
     if (has_ended || error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
+    // After the first part, the client does not ask for a receipt, so no report can follow.
+    if (call->has_part && !call->has_end && error->outcome != DQLITE_CLIENT_NOT_COMMITTED) {
+        dqlc_note_session(client, NULL);
+    }
+    dqlc_note_cause(client);
     return error->code;
 }
 
@@ -140,6 +145,7 @@ static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     client->call.is_in_transaction = end->in_transaction;
     client->call.has_committed = end->has_committed;
     client->misses_end = false;
+    dqlc_note_session(client, end->optional_session_case ? end->session : NULL);
     if (client->session && end->in_transaction && !client->transaction) {
         client->transaction = client->session;
         client->is_rolled_back = false;
@@ -224,7 +230,7 @@ static int receive(dqlite_client *client, Dqlite__Response **result) {
     for (;;) {
         int64_t now = dqlc_now();
         bool is_late = now >= call->deadline;
-        if (!is_stopping && (is_late || atomic_load(&client->is_interrupted))) {
+        if (!is_stopping && (is_late || dqlc_is_interrupted(client))) {
             // The node's response to the cancellation says whether a write was committed.
             dqlc_cancel(client, is_late ? DQLITE_CLIENT_TIMEOUT : DQLITE_CLIENT_INTERRUPTED);
             call->deadline = now + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);

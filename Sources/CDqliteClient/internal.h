@@ -68,6 +68,8 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
 void dqlc_add_advice(struct dqlc_error *error, const char *advice);
 // Returns whether the client must search for the leader again after this error.
 bool dqlc_is_about_leader(const struct dqlc_error *error);
+// Returns whether another attempt may succeed. Only the outcome says whether that is safe.
+bool dqlc_may_pass(const struct dqlc_error *error);
 
 // MARK: address.c
 
@@ -164,13 +166,13 @@ struct dqlc_link {
     uint64_t last_request_id;
     // The session for exactly-once writes, or 0, and the cluster that it belongs to.
     uint64_t write_session, cluster;
-    // The client's own session, if this connection has carried one of its requests.
+    // The client's own session, if this connection has carried its setup or one of its requests.
     uint64_t session;
     // The last applied index in a response, and when it arrived.
     uint64_t applied_index;
     int64_t applied_time;
     // The node reports these when it opens the database.
-    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches, reports_ends;
+    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches, reports_ends, reports_session_state;
     int64_t heartbeat_interval;
     // Whether a transaction needs heartbeats, and when the next one is due.
     bool needs_heartbeats;
@@ -203,8 +205,12 @@ struct dqlc_sql_traits {
     bool only_reads;
     // Whether one of the statements is COMMIT or END. This decides only if the node does not say what has happened.
     bool may_commit;
+    // Whether one of them is a ROLLBACK of the whole transaction.
+    bool may_roll_back;
     // Whether the text is the COMMIT of dqlite_client_commit().
     bool ends_transaction;
+    // Whether the text is the ROLLBACK of a callback, whose response has to confirm all earlier ones.
+    bool confirms;
     // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING. Older nodes need this.
     bool changes_rows, may_return_rows;
     // Whether the first statement may wait for the write lock and has no rows, like BEGIN or CREATE.
@@ -247,6 +253,26 @@ struct dqlc_call {
     int64_t window;
     // The error code for which the client has canceled the request, or DQLITE_CLIENT_OK.
     int cancellation;
+    bool ignores_interrupts;
+};
+
+// The state of dqlite_client_write() or dqlite_client_read().
+struct dqlc_callback {
+    // Whether such a call is running, and whether its innermost callback may only read.
+    bool is_active, only_reads;
+    // The number of nested callbacks that are running.
+    int depth;
+};
+
+// What a session needs to renew itself.
+struct dqlc_renewal {
+    // The SQL that begins each session, or NULL if the session does not renew itself.
+    char *setup;
+    // The version of the session after its setup, and the last report of the node.
+    uint64_t version;
+    Dqlite__SessionState state;
+    // Whether the session may hold something that its setup does not restore.
+    bool holds_more;
 };
 
 // The wait of dqlite_client_await_change(). There is none if `session` is 0.
@@ -277,6 +303,7 @@ struct dqlite_client {
     // The session of all calls, or 0 without DQLITE_CLIENT_SESSION, and whether a call may have left state in it.
     uint64_t session;
     bool has_used_session;
+    struct dqlc_renewal renewal;
     // Whether a request has failed, and the node has not said since then whether a transaction is open.
     bool misses_end;
     // The session of the open transaction, or 0.
@@ -285,6 +312,11 @@ struct dqlite_client {
     bool is_snapshot, is_rolled_back;
     // Whether it has the mode DQLITE_CLIENT_EARLY_RESPONSES.
     bool accepts_early_responses;
+    // Whether it has run more than queries.
+    bool may_have_written;
+    // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
+    struct dqlc_error cause;
+    struct dqlc_callback callback;
     // The maximum lag of local reads in milliseconds, or -1 if the client uses the leader.
     int64_t local_lag;
     // The highest commit index that local reads must include.
@@ -308,6 +340,10 @@ struct dqlite_client {
     // dqlite_client_interrupt() sets the flag, and writes to the second socket to end a wait.
     atomic_bool is_interrupted;
     int wake[2];
+    // The program's hook for interrupts, or NULL, and when it has to run next.
+    dqlite_client_interrupt_hook *hook;
+    void *hook_context;
+    int64_t hook_due;
     // The program's handle and its statements each keep the memory of the client.
     size_t references;
     bool is_open;
@@ -346,6 +382,8 @@ void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int6
 // Like dqlc_wait() for the client's connection, but polls first if that is likely to pay. See
 // DQLITE_CLIENT_BUSY_POLL_US.
 void dqlc_wait_for_response(dqlite_client *client, int64_t until);
+// Returns whether dqlite_client_interrupt() has asked the call to stop.
+bool dqlc_is_interrupted(const dqlite_client *client);
 // Starts a thread on which none of the program's signals arrive. Returns 0 or an errno value.
 int dqlc_start_thread(pthread_t *thread, void *(*run)(void *), void *argument);
 // Returns 50 to 100 percent of a duration.
@@ -388,9 +426,22 @@ void dqlc_check_connection(dqlite_client *client);
 int dqlc_run(
     dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
     Dqlite__Response **response);
+// Sends a harmless request before that of the call, and discards its response.
+int dqlc_run_first(dqlite_client *client, Dqlite__Request *request, Dqlite__Response__BodyCase expected);
+// Waits before the next attempt. Returns false if the deadline is too close, or if the call is interrupted.
+bool dqlc_back_off(dqlite_client *client, int64_t *backoff);
+// Returns the error of a call after dqlc_back_off() has returned false.
+int dqlc_give_up(dqlite_client *client);
 
 // MARK: transaction.c
 
+// Like dqlc_run() for SQL of the library, whose result does not matter.
+int dqlc_execute(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits);
+// Both need dqlc_enter() first.
+int dqlc_begin(dqlite_client *client, int mode);
+int dqlc_commit(dqlite_client *client);
+// Remembers the client's error as the cause, if it has ended the open transaction or asks for its repetition.
+void dqlc_note_cause(dqlite_client *client);
 // Ends a session without waiting for the node.
 void dqlc_close_session(dqlite_client *client, uint64_t session_id);
 // Ends the transaction, after its last statement.
@@ -401,12 +452,27 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline);
 int dqlc_check_script(dqlite_client *client, uint64_t session_id);
 // Resets the statements of the transaction whose rows are being read.
 void dqlc_reset_readers(dqlite_client *client);
+// Makes the next step of those statements fail whose rows may show changes that are rolled back.
+void dqlc_undo_readers(dqlite_client *client);
+
+// MARK: callback.c
+
+// Fails unless the running callback may send this request.
+int dqlc_check_callback(dqlite_client *client, struct dqlc_sql_traits traits);
+// Sets the error "a callback cannot <action>".
+int dqlc_fail_in_callback(struct dqlc_error *error, const char *action);
 
 // MARK: session.c
 
 // Replaces the client's session with a new one, or with none.
 int dqlc_replace_session(dqlite_client *client, bool keeps_session);
+// Both return whether the session has ended. A lost session also cannot renew itself.
+bool dqlc_has_left_session(const dqlite_client *client);
 bool dqlc_has_lost_session(const dqlite_client *client);
+// Makes the connection carry the client's session. Runs the setup of a new one.
+int dqlc_open_session(dqlite_client *client);
+// Records the node's report on the session. `state` is NULL if a request may have had effects that it has not reported.
+void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state);
 // Sets the error for a lost session. `cause` is the error with which the call has noticed that, or NULL.
 int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause);
 // Makes the request of a call part of the client's session. Call this before dqlc_lock().
@@ -446,8 +512,14 @@ struct dqlite_client_stmt {
     struct dqlc_error *failure;
     // The transaction in which the statement ran, or 0.
     uint64_t transaction;
-    // The session that has rolled back this transaction since the last step, or 0.
+    // The number of callbacks inside which it has started.
+    int depth;
+    // Whether its rows may show changes of that transaction, and whether those are rolled back.
+    bool shows_changes, is_undone;
+    // The session that has rolled back this transaction since the last step, or 0, and whether an error has told the
+    // program to repeat the transaction.
     uint64_t rolled_back_in;
+    bool is_repeated;
     dqlite_client_stmt *next_reader;
 };
 
@@ -464,7 +536,7 @@ void dqlc_free_columns(dqlite_client_stmt *stmt);
 void dqlc_reset_quietly(dqlite_client_stmt *stmt);
 // Receives the rest of the result that is arriving, so that the connection is free for another request.
 int dqlc_receive_unread(dqlite_client *client);
-// Does the same, but if not all rows can be kept, their statement fails after those that were.
-void dqlc_keep_unread(dqlite_client *client);
+// Cancels that result instead, because of a rollback. Its statement fails after the rows that have arrived.
+void dqlc_cancel_unread(dqlite_client *client);
 
 #endif

@@ -78,6 +78,7 @@ static void begin_watch(dqlite_client *client) {
     dqlc_notify(client, &request);
     client->watch = (struct dqlc_watch){client->transaction, request.request_id, 0, dqlc_now() + PROBE_INTERVAL};
     client->transaction = 0;
+    client->cause.code = DQLITE_CLIENT_OK;
     client->is_snapshot = client->is_rolled_back = false;
 }
 
@@ -145,6 +146,7 @@ int dqlite_client_await_change(dqlite_client *client, int64_t timeout_ms) {
             &client->error, DQLITE_CLIENT_MISUSE, "invalid timeout %lld: expected -1, or 1 to %d milliseconds",
             (long long)timeout_ms, INT32_MAX);
     }
+    if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "wait for a change");
     if (!client->is_open || (!client->is_snapshot && !client->watch.session)) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "run the queries to observe in a read-only transaction first");

@@ -38,21 +38,26 @@ static bool is_resolvable(const dqlite_client *client) {
            (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
 }
 
-// Waits before the next attempt. Returns false if the deadline is too close, or if the call is interrupted.
-static bool back_off(dqlite_client *client, int64_t *backoff) {
+bool dqlc_back_off(dqlite_client *client, int64_t *backoff) {
     int64_t until = dqlc_now() + dqlc_backoff(client, backoff);
     if (until >= client->call.deadline) return false;
-    while (dqlc_now() < until && !atomic_load(&client->is_interrupted)) {
+    while (dqlc_now() < until && !dqlc_is_interrupted(client)) {
         struct pollfd wake;
         dqlc_wait(client, &wake, 0, until);
     }
-    return !atomic_load(&client->is_interrupted);
+    return !dqlc_is_interrupted(client);
+}
+
+int dqlc_give_up(dqlite_client *client) {
+    if (dqlc_is_interrupted(client)) return dqlc_fail(&client->error, DQLITE_CLIENT_INTERRUPTED, "interrupted");
+    if (!strstr(client->error.message, DQLC_CALL_LIMIT)) dqlc_add_advice(&client->error, DQLC_CALL_LIMIT);
+    return client->error.code;
 }
 
 static int ensure_connection(dqlite_client *client) {
     if (dqlc_has_lost_session(client)) return dqlc_fail_session(client, NULL);
-    if (client->link) return DQLITE_CLIENT_OK;
-    if (!client->transaction) return dqlc_search(client);
+    if (!client->transaction) return client->link ? DQLITE_CLIENT_OK : dqlc_search(client);
+    if (client->link && !dqlc_has_left_session(client)) return DQLITE_CLIENT_OK;
     return dqlc_fail(
         &client->error, DQLITE_CLIENT_TRANSACTION_ENDED,
         "the transaction ended with the connection to its leader; roll it back, and run it again");
@@ -63,6 +68,21 @@ static int exchange(dqlite_client *client, Dqlite__Request *request, Dqlite__Res
     return status == DQLITE_CLIENT_OK ? dqlc_receive(client, response) : status;
 }
 
+int dqlc_run_first(dqlite_client *client, Dqlite__Request *request, Dqlite__Response__BodyCase expected) {
+    struct dqlc_call call = client->call;
+    client->call.is_idempotent = true;
+    client->call.expected = expected;
+    Dqlite__Response *response;
+    int status = exchange(client, request, &response);
+    if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
+    call.cancellation = client->call.cancellation;
+    client->call = call;
+    if (status != DQLITE_CLIENT_OK) return status;
+    if (call.cancellation) return dqlc_fail(&client->error, call.cancellation, "the request was not sent");
+    return client->link ? status
+                        : dqlc_fail(&client->error, DQLITE_CLIENT_CONNECTION_LOST, "the connection was closed");
+}
+
 // Gets a recent applied index. With an old one, the outcome of the next write could stay unknown.
 static int refresh_index(dqlite_client *client) {
     if (dqlc_now() - client->link->applied_time < MAXIMUM_INDEX_AGE) return DQLITE_CLIENT_OK;
@@ -70,17 +90,7 @@ static int refresh_index(dqlite_client *client) {
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.body_case = DQLITE__REQUEST__BODY_LEADER;
     request.leader = &leader;
-    struct dqlc_call write = client->call;
-    client->call.is_idempotent = true;
-    client->call.expected = DQLITE__RESPONSE__BODY_SERVER;
-    Dqlite__Response *response;
-    int status = exchange(client, &request, &response);
-    if (status == DQLITE_CLIENT_OK) dqlc_response_free(response);
-    write.cancellation = client->call.cancellation;
-    client->call = write;
-    if (status != DQLITE_CLIENT_OK) return status;
-    if (write.cancellation) return dqlc_fail(&client->error, write.cancellation, "the write was not sent");
-    return ensure_connection(client);
+    return dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_SERVER);
 }
 
 static int
@@ -94,14 +104,10 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     if (may_commit) dqlc_check_connection(client);
     dqlc_refresh_members(client);
     int status = ensure_connection(client);
+    if (status == DQLITE_CLIENT_OK && client->session) status = dqlc_open_session(client);
     if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_link *link = client->link;
-    if (client->session && !link->reports_ends) {
-        return dqlc_fail(
-            &client->error, DQLITE_CLIENT_ERROR, "the leader is too old for DQLITE_CLIENT_SESSION, so upgrade it");
-    }
-    link->session = client->session;
     if (request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH && !link->knows_batches) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_ERROR, "the leader is too old for batches, so upgrade it");
     }
@@ -163,7 +169,7 @@ resolve(dqlite_client *client, const Dqlite__Request *write, struct origin origi
             break;
         }
         if (error->outcome == DQLITE_CLIENT_COMMITTED && !is_resolvable(client)) return status;
-        if (client->call.cancellation || !back_off(client, &backoff)) break;
+        if (client->call.cancellation || !dqlc_back_off(client, &backoff)) break;
     }
     client->error = loss;
     return loss.code;
@@ -189,11 +195,8 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
         if (is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction) {
             if (dqlc_now() < client->call.deadline && !client->call.cancellation) continue;
         } else if (may_repeat(client)) {
-            if (back_off(client, &backoff)) continue;
-            if (atomic_load(&client->is_interrupted)) {
-                return dqlc_fail(&client->error, DQLITE_CLIENT_INTERRUPTED, "interrupted");
-            }
-            dqlc_add_advice(&client->error, DQLC_CALL_LIMIT);
+            if (dqlc_back_off(client, &backoff)) continue;
+            return dqlc_give_up(client);
         }
         return status;
     }
@@ -210,20 +213,30 @@ static void check_transaction(dqlite_client *client) {
     request.sends_heartbeats = client->link->needs_heartbeats;
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
     request.exec_sql = &exec;
-    // An interrupt was meant for the statement that has failed.
-    atomic_store(&client->is_interrupted, false);
     int64_t deadline = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
     if (client->call.deadline > deadline || client->call.cancellation) deadline = client->call.deadline;
     client->call =
         (struct dqlc_call){.is_idempotent = true, .expected = DQLITE__RESPONSE__BODY_RESULT, .deadline = deadline};
+    // An interrupt was meant for the statement that has failed.
+    client->call.ignores_interrupts = true;
     Dqlite__Response *response;
     if (exchange(client, &request, &response) == DQLITE_CLIENT_OK) dqlc_response_free(response);
     client->error = error;
 }
 
+// Returns whether a call that has failed keeps the transaction that it has begun. As in SQLite, a script does. But the
+// node can stop a request after its BEGIN, and a program that repeats the call would run BEGIN again.
+static bool keeps_new_transaction(const dqlite_client *client, struct dqlc_sql_traits traits) {
+    const struct dqlc_error *error = &client->error;
+    bool is_stopped = client->call.cancellation || error->sqlite_code == DQLC_INTERRUPT;
+    return traits.is_script && !is_stopped && !dqlc_may_pass(error) && !error->is_overload;
+}
+
 int dqlc_run(
     dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
     Dqlite__Response **response) {
+    int status = client->callback.depth > 0 ? dqlc_check_callback(client, traits) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) return status;
     client->call.is_idempotent = traits.only_reads;
     client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
@@ -233,23 +246,30 @@ int dqlc_run(
     client->call.is_script = traits.is_script && !client->transaction && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
     request->wants_end = client->transaction ? !client->is_snapshot : !traits.only_reads;
-    request->accepts_early_response = client->accepts_early_responses && !traits.ends_transaction;
+    request->accepts_early_response = client->accepts_early_responses && !traits.ends_transaction && !traits.confirms;
     if (client->transaction) {
         request->session_id = client->transaction;
         request->in_transaction = !client->is_snapshot;
     }
     bool had_transaction = client->transaction;
-    bool is_inside = request->in_transaction && !traits.ends_transaction;
-    int status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
+    bool is_inside = request->in_transaction && !traits.ends_transaction && !traits.confirms;
+    status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
     if (status != DQLITE_CLIENT_OK) return status;
+    // Otherwise, the response would be the same whether SQLite has ended the transaction or the node has lost it.
+    if (traits.confirms) request->in_transaction = false;
     dqlc_lock(client);
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
     status = repeat(client, request, traits, response);
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !client->is_rolled_back;
-    bool is_connected = client->link && !dqlc_has_lost_session(client);
+    bool is_connected = client->link && !dqlc_has_left_session(client);
     if (has_failed && is_inside && is_connected && !client->call.has_end) check_transaction(client);
+    // Unless the request is a script, the one that begins a transaction does nothing else.
+    if (client->transaction && !traits.only_reads && (had_transaction || traits.is_script)) {
+        client->may_have_written = true;
+    }
     // The program's own COMMIT or ROLLBACK has succeeded.
     if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
+        if (!client->call.has_committed) dqlc_undo_readers(client);
         dqlc_end_transaction(client);
     }
     if (client->call.is_script) {
@@ -261,11 +281,9 @@ int dqlc_run(
     }
     if (client->session) status = dqlc_leave_session(client, status);
     dqlc_unlock(client);
-    // The node can stop a request after its BEGIN. As in SQLite, a script keeps its transaction after other errors.
-    if (status != DQLITE_CLIENT_OK && client->transaction && !had_transaction) {
-        bool is_stopped = client->call.cancellation || client->error.sqlite_code == DQLC_INTERRUPT;
-        if (is_stopped || !traits.is_script) dqlc_roll_back(client, 0);
-    }
+    if (status == DQLITE_CLIENT_OK) return status;
+    dqlc_note_cause(client);
+    if (client->transaction && !had_transaction && !keeps_new_transaction(client, traits)) dqlc_roll_back(client, 0);
     return status;
 }
 
@@ -275,6 +293,7 @@ int dqlite_client_connect(dqlite_client *client) {
     dqlc_lock(client);
     dqlc_check_connection(client);
     status = ensure_connection(client);
+    if (status == DQLITE_CLIENT_OK && client->renewal.setup) status = dqlc_open_session(client);
     dqlc_unlock(client);
     return status;
 }

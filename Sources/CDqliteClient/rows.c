@@ -42,6 +42,7 @@ static int end(dqlite_client_stmt *stmt, int status) {
     free(stmt->failure);
     stmt->failure = NULL;
     stmt->rolled_back_in = 0;
+    stmt->is_undone = false;
     if (client->receiver == stmt) client->receiver = NULL;
     dqlite_client_stmt **link = &client->readers;
     while (*link && *link != stmt) link = &(*link)->next_reader;
@@ -94,6 +95,8 @@ static int start(dqlite_client_stmt *stmt) {
     rows->columns = rows->declared_types = NULL;
     stmt->position = 0;
     stmt->transaction = client->transaction;
+    stmt->depth = client->callback.depth;
+    stmt->shows_changes = client->may_have_written;
     stmt->next_reader = client->readers;
     client->readers = stmt;
     return check_part(stmt, rows);
@@ -112,6 +115,7 @@ static int next_part(dqlite_client_stmt *stmt) {
     stmt->position = 0;
     if (stmt->part) return DQLITE_CLIENT_OK;
     if (stmt->client->receiver == stmt) return receive_part(stmt, &stmt->part);
+    if (!stmt->failure) return dqlc_fail_memory(&stmt->client->error);
     stmt->client->error = *stmt->failure;
     return stmt->failure->code;
 }
@@ -155,29 +159,54 @@ static void restart_deadline(dqlite_client *client) {
     client->call.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
 }
 
-void dqlc_keep_unread(dqlite_client *client) {
-    restart_deadline(client);
-    dqlc_receive_unread(client);
+static int fail_rolled_back(struct dqlc_error *error, const char *problem) {
+    return dqlc_fail(
+        error, DQLITE_CLIENT_TRANSACTION_ENDED,
+        "the query cannot continue after the rollback of its transaction, because %s; read all its rows before the "
+        "rollback, or reset it",
+        problem);
+}
+
+void dqlc_cancel_unread(dqlite_client *client) {
     dqlite_client_stmt *stmt = client->receiver;
-    // Without memory for the error, the caller closes the connection, which the statement then reports.
-    if (!stmt || !stmt->failure) return;
-    dqlc_fail(
-        stmt->failure, client->error.code,
-        "the transaction was rolled back, and the remaining rows did not fit into 64 MiB of memory");
+    if (!stmt) return;
     client->receiver = NULL;
+    if (!stmt->failure) stmt->failure = malloc(sizeof *stmt->failure);
+    if (stmt->failure) fail_rolled_back(stmt->failure, "it was still running");
+    restart_deadline(client);
     dqlc_cancel(client, DQLITE_CLIENT_INTERRUPTED);
     // This drops all further parts, so it returns none.
     Dqlite__Response *none;
     dqlc_receive(client, &none);
 }
 
+// Fails unless the statement may return the next row of its result. Resets it if it has to start again instead.
+static int check_reader(dqlite_client_stmt *stmt) {
+    dqlite_client *client = stmt->client;
+    uint64_t session = stmt->rolled_back_in;
+    stmt->rolled_back_in = 0;
+    // A program that repeats its transaction must not get the rows of the last attempt.
+    if (session && (client->session != session || (client->transaction && stmt->is_repeated))) {
+        dqlc_reset_quietly(stmt);
+        return DQLITE_CLIENT_OK;
+    }
+    if (client->callback.depth > 0 && stmt->depth == 0) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_MISUSE,
+            "the statement has started outside the callback, so a second run would miss rows; reset it first");
+    }
+    if (stmt->is_undone) return end(stmt, fail_rolled_back(&client->error, "its rows may show undone changes"));
+    // Version 0.7.0 started such a query again, and SQLite continues it. Either could be what the program expects.
+    if (session && client->transaction && !client->renewal.setup) {
+        return end(stmt, fail_rolled_back(&client->error, "another transaction has begun"));
+    }
+    return DQLITE_CLIENT_OK;
+}
+
 int dqlite_client_step(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
-    int status = DQLITE_CLIENT_OK;
-    // A program that repeats its transaction must not get the rows of the last attempt.
-    bool is_repeated = stmt->rolled_back_in && (client->transaction || client->session != stmt->rolled_back_in);
-    if (is_repeated) dqlc_reset_quietly(stmt);
-    stmt->rolled_back_in = 0;
+    int status = stmt->part ? check_reader(stmt) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) return status;
     if (stmt->traits.changes_rows && !stmt->traits.may_return_rows) {
         // With this request, an older node sends the counts too.
         status = dqlite_client_execute(stmt);
@@ -191,7 +220,7 @@ int dqlite_client_step(dqlite_client_stmt *stmt) {
     } else {
         stmt->position += stmt->column_count;
         // Skip the buffered rows after an interrupt. Waiting for the next part then cancels the request.
-        if (client->receiver == stmt && atomic_load(&client->is_interrupted)) {
+        if (client->receiver == stmt && dqlc_is_interrupted(client)) {
             while (stmt->first_unread) dqlc_response_free(take_unread(stmt));
             stmt->position = stmt->part->rows->n_values;
         }
@@ -214,7 +243,7 @@ int dqlite_client_reset(dqlite_client_stmt *stmt) {
     int status = DQLITE_CLIENT_OK;
     while (status == DQLITE_CLIENT_OK && stmt->part->rows->more) status = next_part(stmt);
     // However a read ends, the program has what it asked for. If a transaction was lost, its next call fails.
-    return end(stmt, stmt->traits.only_reads ? DQLITE_CLIENT_OK : status);
+    return end(stmt, stmt->traits.only_reads || stmt->rolled_back_in ? DQLITE_CLIENT_OK : status);
 }
 
 void dqlc_reset_quietly(dqlite_client_stmt *stmt) {

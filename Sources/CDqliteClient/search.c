@@ -164,6 +164,7 @@ static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse
     link->knows_batches = has_feature(opened, DQLITE__FEATURE__FEATURE_ATOMIC_BATCH);
     // StatementEnd has no feature of its own, but came with this one.
     link->reports_ends = has_feature(opened, DQLITE__FEATURE__FEATURE_CHECKED_READS);
+    link->reports_session_state = has_feature(opened, DQLITE__FEATURE__FEATURE_SESSION_STATE);
     uint64_t interval = opened->heartbeat_interval_ms;
     link->heartbeat_interval = interval == 0 ? 0 : interval < 10 ? 10 : interval > 60000 ? 60000 : (int64_t)interval;
 }
@@ -236,7 +237,7 @@ static int run(struct search *search) {
             int status = advance(search, search->probes[index], sockets[index].revents != 0);
             if (status != DQLC_AGAIN) return status;
         }
-        if (atomic_load(&client->is_interrupted)) {
+        if (dqlc_is_interrupted(client)) {
             return dqlc_fail(&client->error, DQLITE_CLIENT_INTERRUPTED, "interrupted");
         }
         int64_t until = client->call.deadline;

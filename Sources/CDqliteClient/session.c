@@ -1,10 +1,12 @@
 // The one session that a client keeps with DQLITE_CLIENT_SESSION (rule 74).
 //
-// The node says after each statement whether a transaction is open. The client cannot tell whether the session has
-// settings, so it never replaces a session that the program has used.
+// The node says after each statement whether a transaction is open. For a session with a setup, it also reports a
+// version, which rises with everything that a new session would lack. The client replaces a session that the program
+// has used only if it still has the version of its setup.
 #include "internal.h"
 
 int dqlc_replace_session(dqlite_client *client, bool keeps_session) {
+    if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "replace the session");
     if (client->transaction) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
@@ -16,6 +18,23 @@ int dqlc_replace_session(dqlite_client *client, bool keeps_session) {
     if (client->session) dqlc_close_session(client, client->session);
     client->session = keeps_session ? ++client->last_session_id : 0;
     client->has_used_session = false;
+    if (!keeps_session) {
+        free(client->renewal.setup);
+        client->renewal.setup = NULL;
+    }
+    return status;
+}
+
+int dqlite_client_set_session_setup(dqlite_client *client, const char *setup) {
+    if (dqlc_sql_scan(setup).has_parameters) {
+        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the setup of a session cannot have a parameter");
+    }
+    char *copy = strdup(setup);
+    int status = copy ? dqlc_replace_session(client, true) : dqlc_fail_memory(&client->error);
+    free(status == DQLITE_CLIENT_OK ? client->renewal.setup : copy);
+    if (status != DQLITE_CLIENT_OK) return status;
+    client->renewal.setup = copy;
+    client->options[DQLITE_CLIENT_SESSION] = 1;
     return status;
 }
 
@@ -23,12 +42,92 @@ int dqlite_client_reset_session(dqlite_client *client) {
     if (!client->session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client has no session; set DQLITE_CLIENT_SESSION");
     }
-    dqlite_client_rollback(client);
+    if (client->callback.depth == 0) dqlite_client_rollback(client);
     return dqlc_replace_session(client, true);
 }
 
-bool dqlc_has_lost_session(const dqlite_client *client) {
+bool dqlc_has_left_session(const dqlite_client *client) {
     return client->has_used_session && (!client->link || client->link->session != client->session);
+}
+
+bool dqlc_has_lost_session(const dqlite_client *client) {
+    return dqlc_has_left_session(client) && (!client->renewal.setup || client->renewal.holds_more);
+}
+
+void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state) {
+    struct dqlc_renewal *renewal = &client->renewal;
+    if (!state || state->version != renewal->version) renewal->holds_more = true;
+    if (!state) return;
+    renewal->state.version = state->version;
+    renewal->state.last_insert_rowid = state->last_insert_rowid;
+    renewal->state.changes = state->changes;
+    renewal->state.total_changes = state->total_changes;
+}
+
+static int run_setup(dqlite_client *client) {
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = client->renewal.setup;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = client->session;
+    request.wants_end = request.wants_session_state = true;
+    request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
+    request.exec_sql = &exec;
+    int status = *exec.sql ? dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_RESULT) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) {
+        dqlc_add_advice(&client->error, "; this happened in the setup of the session");
+    } else if (client->transaction) {
+        status =
+            dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the setup of the session has left a transaction open");
+    }
+    return status;
+}
+
+// Lets last_insert_rowid(), changes(), and total_changes() continue where the last session has ended.
+static int resume(dqlite_client *client, Dqlite__SessionState *state) {
+    Dqlite__ResumeSessionRequest body = DQLITE__RESUME_SESSION_REQUEST__INIT;
+    body.state = state;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = client->session;
+    request.body_case = DQLITE__REQUEST__BODY_RESUME_SESSION;
+    request.resume_session = &body;
+    return dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_EMPTY);
+}
+
+static int set_up(dqlite_client *client) {
+    struct dqlc_renewal *renewal = &client->renewal, earlier = *renewal;
+    bool is_renewal = client->has_used_session, has_reports = client->link->reports_session_state;
+    if (is_renewal && !has_reports) {
+        renewal->holds_more = true;
+        return dqlc_fail_session(client, NULL);
+    }
+    renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
+    int status = run_setup(client);
+    if (status == DQLITE_CLIENT_OK && is_renewal) status = resume(client, &earlier.state);
+    if (status == DQLITE_CLIENT_OK) {
+        renewal->version = renewal->state.version;
+        renewal->holds_more = !has_reports;
+        if (is_renewal) renewal->state = earlier.state;
+        return status;
+    }
+    // The next attempt must not find a part of the setup.
+    *renewal = earlier;
+    dqlc_end_transaction(client);
+    if (client->link) {
+        dqlc_close_session(client, client->session);
+        client->session = ++client->last_session_id;
+    }
+    return status;
+}
+
+int dqlc_open_session(dqlite_client *client) {
+    if (client->link->session == client->session) return DQLITE_CLIENT_OK;
+    if (!client->link->reports_ends) {
+        return dqlc_fail(
+            &client->error, DQLITE_CLIENT_ERROR, "the leader is too old for DQLITE_CLIENT_SESSION, so upgrade it");
+    }
+    int status = client->renewal.setup ? set_up(client) : DQLITE_CLIENT_OK;
+    if (status == DQLITE_CLIENT_OK) client->link->session = client->session;
+    return status;
 }
 
 int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause) {
@@ -47,11 +146,14 @@ int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause) {
 int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
     request->session_id = client->session;
     request->wants_end = true;
+    request->wants_session_state = client->renewal.setup != NULL;
+    // The statements of a callback cannot commit, and none may follow the end of its transaction.
+    bool is_in_callback = client->callback.depth > 0;
     // This field would reject the statements that follow a COMMIT. Without it, the node reports a lost transaction only
     // once, so it has to guard the requests after that.
-    request->in_transaction = client->transaction && (client->is_rolled_back || client->misses_end);
+    request->in_transaction = client->transaction && (is_in_callback || client->is_rolled_back || client->misses_end);
     // The text does not tell whether a statement such as RELEASE commits.
-    client->call.may_commit = !client->call.is_idempotent;
+    client->call.may_commit = !client->call.is_idempotent && !is_in_callback;
     client->call.is_script = false;
     request->sends_heartbeats = client->options[DQLITE_CLIENT_HEARTBEATS] != 0;
     return request->sends_heartbeats ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
@@ -63,17 +165,21 @@ int dqlc_leave_session(dqlite_client *client, int status) {
     if (has_run || client->transaction || (client->link && client->link->session == client->session))
         client->has_used_session = true;
     if (client->link && !client->transaction) client->link->needs_heartbeats = false;
-    if (status == DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_add_advice(&client->error, "; call dqlite_client_rollback()");
+    if (status == DQLITE_CLIENT_TRANSACTION_ENDED && client->transaction && !client->callback.is_active) {
+        dqlc_add_advice(&client->error, "; call dqlite_client_rollback()");
+    }
     // After a lost COMMIT, or "COMMIT; mistake", a later error must not say that the transaction was not committed.
     if (status != DQLITE_CLIENT_OK && has_run &&
         dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST)
         client->is_in_doubt = true;
-    if (!dqlc_has_lost_session(client)) return status;
+    if (!dqlc_has_left_session(client)) return status;
+    // Any request but the library's own COMMIT may have changed the session before the connection ended.
+    if (has_run && !client->call.has_end && !client->call.ends_transaction) dqlc_note_session(client, NULL);
     if (status == DQLITE_CLIENT_OK) {
-        // The response is a receipt, so the request has committed. The next call reports the lost session.
+        // The response is a receipt, so the request has committed. The next call reports or replaces the session.
         if (!client->call.has_end) dqlc_end_transaction(client);
         return status;
     }
     struct dqlc_error cause = client->error;
-    return dqlc_is_about_leader(&cause) ? dqlc_fail_session(client, &cause) : status;
+    return dqlc_has_lost_session(client) && dqlc_is_about_leader(&cause) ? dqlc_fail_session(client, &cause) : status;
 }

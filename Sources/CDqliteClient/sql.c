@@ -103,6 +103,12 @@ static const char *verb(const char *token) {
     return token;
 }
 
+// Returns whether a ROLLBACK names a savepoint.
+static bool has_to(const char *token) {
+    while (*token && *token != ';' && !is_word(token, "to")) token = next_token(token);
+    return is_word(token, "to");
+}
+
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     struct dqlc_sql_traits traits = {0};
     size_t statements = 0, pragmas = 0;
@@ -110,6 +116,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
         statements++;
         pragmas += is_word(first, "pragma");
         if (is_word(first, "commit") || is_word(first, "end")) traits.may_commit = true;
+        if (is_word(first, "rollback") && !has_to(first)) traits.may_roll_back = true;
     }
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;

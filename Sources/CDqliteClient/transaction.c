@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-static int run(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits) {
+int dqlc_execute(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits) {
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
@@ -44,7 +44,7 @@ static int open_transaction(dqlite_client *client, uint64_t session_id, int mode
     if (status != DQLITE_CLIENT_OK) return status;
     const char *sql = mode == DQLITE_CLIENT_DEFERRED ? "BEGIN DEFERRED" : "BEGIN IMMEDIATE";
     client->accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
-    return run(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
+    return dqlc_execute(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
 void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
@@ -64,7 +64,15 @@ void dqlc_end_transaction(dqlite_client *client) {
     for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
     client->error.outcome = dqlite_client_error_outcome(client);
     client->transaction = 0;
-    client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = false;
+    client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = client->may_have_written = false;
+    client->cause.code = DQLITE_CLIENT_OK;
+}
+
+void dqlc_note_cause(dqlite_client *client) {
+    if (!client->transaction || client->cause.code) return;
+    if (dqlc_may_pass(&client->error) || dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST) {
+        client->cause = client->error;
+    }
 }
 
 int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
@@ -74,7 +82,8 @@ int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
         // An older node does not say that, but ROLLBACK fails without a transaction.
         struct dqlc_error error = client->error;
         struct dqlc_sql_traits harmless = {.only_reads = true};
-        script.is_in_transaction = client->link && run(client, session_id, "ROLLBACK", harmless) == DQLITE_CLIENT_OK;
+        script.is_in_transaction =
+            client->link && dqlc_execute(client, session_id, "ROLLBACK", harmless) == DQLITE_CLIENT_OK;
         client->error = error;
         outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     }
@@ -94,14 +103,30 @@ void dqlc_reset_readers(dqlite_client *client) {
     }
 }
 
+void dqlc_undo_readers(dqlite_client *client) {
+    for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) {
+        if (stmt->transaction == client->transaction) stmt->is_undone = stmt->shows_changes;
+    }
+}
+
 int dqlite_client_transaction_state(const dqlite_client *client) {
     if (!client->transaction) return DQLITE_CLIENT_NO_TRANSACTION;
     bool is_lost =
-        !client->link || dqlc_has_lost_session(client) || client->is_rolled_back || client->process != getpid();
+        !client->link || dqlc_has_left_session(client) || client->is_rolled_back || client->process != getpid();
     return is_lost ? DQLITE_CLIENT_TRANSACTION_LOST : DQLITE_CLIENT_TRANSACTION_OPEN;
 }
 
+int dqlc_begin(dqlite_client *client, int mode) {
+    uint64_t session_id = client->session ? client->session : ++client->last_session_id;
+    int status = open_transaction(client, session_id, mode);
+    client->transaction = session_id;
+    client->is_rolled_back = false;
+    if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
+    return status;
+}
+
 int dqlite_client_begin(dqlite_client *client, int mode) {
+    if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "begin a transaction");
     if (mode < DQLITE_CLIENT_IMMEDIATE || mode > DQLITE_CLIENT_EARLY_RESPONSES) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown mode %d for a transaction", mode);
     }
@@ -114,37 +139,41 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
             "a read-only transaction cannot use the session; use DQLITE_CLIENT_DEFERRED, or another client");
     }
     int status = dqlc_enter(client);
-    if (status != DQLITE_CLIENT_OK) return status;
-    uint64_t session_id = client->session ? client->session : ++client->last_session_id;
-    status = open_transaction(client, session_id, mode);
-    client->transaction = session_id;
-    client->is_rolled_back = false;
-    if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
+    return status == DQLITE_CLIENT_OK ? dqlc_begin(client, mode) : status;
+}
+
+int dqlc_commit(dqlite_client *client) {
+    struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
+    int status = client->is_snapshot ? DQLITE_CLIENT_OK : dqlc_execute(client, client->transaction, "COMMIT", traits);
+    // As in SQLite, a session can correct a deferred foreign key, and commit again.
+    if (status != DQLITE_CLIENT_OK && client->session) return status;
+    // A program that repeats its transaction must not get the rows of this attempt.
+    if (status != DQLITE_CLIENT_OK) dqlc_reset_readers(client);
+    dqlc_end_transaction(client);
     return status;
 }
 
 int dqlite_client_commit(dqlite_client *client) {
+    if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "commit");
     if (!client->transaction) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "no transaction is open");
     int status = dqlc_enter(client);
-    if (status != DQLITE_CLIENT_OK) return status;
-    struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
-    if (!client->is_snapshot) status = run(client, client->transaction, "COMMIT", traits);
-    // As in SQLite, a session can correct a deferred foreign key, and commit again.
-    if (status == DQLITE_CLIENT_OK || !client->session) dqlc_end_transaction(client);
-    return status;
+    return status == DQLITE_CLIENT_OK ? dqlc_commit(client) : status;
 }
 
 void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
     if (client->session) {
+        dqlc_undo_readers(client);
         for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
             next = stmt->next_reader;
             if (stmt->transaction != client->transaction) continue;
             stmt->rolled_back_in = client->session;
+            stmt->is_repeated = client->cause.code && dqlc_may_pass(&client->cause);
             // The next step of an undone write must not report its success.
             if (stmt->traits.may_return_rows) dqlc_reset_quietly(stmt);
         }
-        dqlc_keep_unread(client);
+        // The transaction would keep the write lock until the last row has arrived.
+        dqlc_cancel_unread(client);
         // A ROLLBACK that times out costs the session.
         int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
         if (deadline < earliest) deadline = earliest;
@@ -154,7 +183,10 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     // Wait for the node, so that the write lock is free when this function returns.
     if (!client->is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
-        int status = run(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
+        // The interrupt of a callback is the reason for this rollback.
+        client->call.ignores_interrupts = client->callback.is_active;
+        int status =
+            dqlc_execute(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);
     } else if (client->session) {
         dqlc_disconnect(client);
@@ -164,5 +196,10 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
 }
 
 void dqlite_client_rollback(dqlite_client *client) {
-    if (client->transaction) dqlc_roll_back(client, dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]);
+    if (client->callback.depth > 0) {
+        // The transaction must not commit what the callback takes for undone.
+        if (!client->cause.code) dqlc_fail_in_callback(&client->cause, "roll back");
+    } else if (client->transaction) {
+        dqlc_roll_back(client, dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]);
+    }
 }

@@ -23,12 +23,20 @@ int64_t dqlc_patience(const dqlite_client *client, int option) {
 }
 
 void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int64_t until) {
+    // A signal that arrives just before poll() does not end it, so the hook also runs at this interval.
+    enum { HOOK_INTERVAL = 100 };
+    if (client->hook && client->hook_due < until) until = client->hook_due;
     int64_t duration = until - dqlc_now();
     sockets[count] = (struct pollfd){.fd = client->wake[0], .events = POLLIN};
     // Callers check their state and the time again, so an early return is harmless.
-    if (poll(sockets, (nfds_t)count + 1, duration < 0 ? 0 : duration > INT_MAX ? INT_MAX : (int)duration) <= 0) return;
+    int ready = poll(sockets, (nfds_t)count + 1, duration < 0 ? 0 : duration > INT_MAX ? INT_MAX : (int)duration);
+    if (client->hook && (ready < 0 || dqlc_now() >= client->hook_due)) {
+        client->hook_due = dqlc_now() + HOOK_INTERVAL;
+        if (client->hook(client->hook_context)) atomic_store(&client->is_interrupted, true);
+    }
+    if (ready <= 0 || !sockets[count].revents) return;
     char bytes[256];
-    if (sockets[count].revents) dqlc_stream_read(&(struct dqlc_stream){.socket = client->wake[0]}, bytes, sizeof bytes);
+    dqlc_stream_read(&(struct dqlc_stream){.socket = client->wake[0]}, bytes, sizeof bytes);
 }
 
 // Returns whether the socket is ready. A late success counts as waste, too: it shows that other threads need the
@@ -67,6 +75,15 @@ void dqlite_client_interrupt(dqlite_client *client) {
     atomic_store(&client->is_interrupted, true);
     dqlc_stream_write(&(struct dqlc_stream){.socket = client->wake[1]}, "", 1);
     errno = saved;
+}
+
+void dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_hook *hook, void *context) {
+    client->hook = hook;
+    client->hook_context = context;
+}
+
+bool dqlc_is_interrupted(const dqlite_client *client) {
+    return atomic_load(&client->is_interrupted) && !client->call.ignores_interrupts;
 }
 
 int dqlc_start_thread(pthread_t *thread, void *(*run)(void *), void *argument) {

@@ -86,6 +86,8 @@ int main(int argc, char **argv) {
         test_reading(argv[2]);
         test_scripts(argv[2]);
         if (!has_old_nodes()) test_sessions(argv[2]);
+        if (!has_old_nodes()) test_renewal(argv[2]);
+        if (!has_old_nodes()) test_callbacks(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);
@@ -96,9 +98,9 @@ int main(int argc, char **argv) {
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else if (argc == 4 && strcmp(argv[1], "scenario") == 0) {
-        serve_scenario(argv[2], argv[3], false);
-    } else if (argc == 5 && strcmp(argv[1], "scenario") == 0 && strcmp(argv[2], "--session") == 0) {
-        serve_scenario(argv[3], argv[4], true);
+        serve_scenario(argv[2], argv[3], "");
+    } else if (argc == 5 && strcmp(argv[1], "scenario") == 0) {
+        serve_scenario(argv[3], argv[4], argv[2]);
     } else {
         fputs(
             "usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ... | scenario ...\n",

@@ -2,7 +2,8 @@
 
 Usage: run.py DQLITE [PYTHON]
 
-With PYTHON, an interpreter that has the packages of requirements.txt, it tests the clients for Python and Go instead.
+With PYTHON, an interpreter that has the packages of requirements.txt, it runs the long tests instead: the drivers on PyPI,
+the example in Go, and a fault before each request of the examples.
 """
 
 import contextlib
@@ -26,7 +27,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 BINDINGS = ROOT / "Sources/CDqliteProtocol"
 CLIENT = ROOT / "Sources/CDqliteClient"
-GUIDE = (ROOT / "docs/clients.md").read_text()
+GUIDE = (ROOT / "docs/clients.md").read_text() + (ROOT / "docs/protocol.md").read_text()
 WARNINGS = ["-Wall", "-Wextra", "-Werror"]
 # Tests that expect no errors need a leader that stays even on a busy machine. Tests that kill it should be fast.
 CALM = ["--election-timeout", "30s", "--commit-timeout", "60s"]
@@ -103,20 +104,19 @@ def test_with_sanitizers(dqlite):
         "-o", "tests")
     run("./tests", "mocks")
     run("./tests", "tokens", ROOT / "Tests/DqliteSQLTests/statements.txt")
-    with running(dqlite, *CALM) as cluster:
-        run("./tests", "statements", cluster.members)
-    with running(dqlite, *QUICK) as cluster, started("./tests", "failover", cluster.members) as tests:
-        for verb, address in map(str.split, tests.stdout):
-            disturb(verb, cluster.nodes[address], cluster)
-            tests.stdin.write("\n")
-        expect(tests.wait(), 0)
+    for name, flags in [("statements", CALM), ("failover", QUICK)]:
+        with running(dqlite, *flags) as cluster, started("./tests", name, cluster.members) as tests:
+            for verb, address in map(str.split, tests.stdout):
+                disturb(verb, cluster.nodes[address], cluster)
+                tests.stdin.write("\n")
+            expect(tests.wait(), 0)
 
 
 def test_scenarios(dqlite):
     command = [sys.executable, "-B", ROOT / "Tests/ClientScenarios/scenarios.py", dqlite]
     run(*command, "c=./tests scenario", "swift=" + shlex.quote(str(ROOT / os.environ["SCENARIO_CLIENT"])))
     # The overload of three programs at once is too much for a small machine.
-    run(*command, "session=./tests scenario --session")
+    run(*command, "session=./tests scenario --session", "renewing=./tests scenario --renewing")
 
 
 def announced_name(command):
@@ -243,10 +243,6 @@ def test_examples(dqlite, flags):
             else:
                 raise AssertionError("the example ended before it found another leader")
 
-    print("Examples/Python")
-    run(sys.executable, "-B", HERE / "binding.py", dqlite, LD_LIBRARY_PATH=os.path.abspath("a prefix/lib"),
-        PYTHONPATH=f"{ROOT}/Examples/Python:{ROOT}/Tests/Harnesses/Support")
-
     print("docs/clients.md")
     with running(dqlite, *CALM) as cluster:
         run("cc", "-std=c11", *WARNINGS, example("notes.c", cluster), *flags, "-o", "notes")
@@ -260,6 +256,12 @@ def test_examples(dqlite, flags):
         pathlib.Path("schema").symlink_to(ROOT / "schema")
         run("sh", "-ec", commands)
         expect(run(sys.executable, example("minimal.py", cluster), PYTHONPATH="generated"), "5000050000\n")
+
+
+def test_faults_in_examples(dqlite, *options):
+    """Needs the library of test_installation()."""
+    command = [sys.executable, "-B", ROOT / "Tests/ClientScenarios/guide.py", dqlite]
+    subprocess.run([*command, f"c={pathlib.Path('a prefix').resolve()}", "go=go", *options], check=True)
 
 
 def test_retries_in_go(dqlite):
@@ -289,9 +291,8 @@ def test_retries_in_go(dqlite):
 
 def test_other_languages(dqlite, python):
     with running(dqlite, *CALM) as cluster:
-        for name in ["pool.py", "dbapi.py", "alchemy.py"]:
-            print(name)
-            expect(run(python, example(name, cluster)), "hello\n")
+        print("pool.py")
+        expect(run(python, example("pool.py", cluster)), "hello\n")
         print("notes.go")
         build_go("notes", example("notes.go", cluster))
         expect(run("./notes"), "hello\n")
@@ -307,12 +308,15 @@ def main():
         if python:
             test_other_languages(dqlite, python[0])
             test_retries_in_go(dqlite)
+            test_installation()
+            test_faults_in_examples(dqlite, "--full")
         else:
             test_initializers()
             test_with_sanitizers(dqlite)
             test_scenarios(dqlite)
             test_tls(dqlite)
             test_examples(dqlite, test_installation())
+            test_faults_in_examples(dqlite)
 
 
 if __name__ == "__main__":

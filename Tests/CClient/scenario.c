@@ -26,14 +26,22 @@ static int query(dqlite_client *client, const char *sql, char **value) {
     return status;
 }
 
+struct transaction {
+    const char *sql;
+    char **value;
+};
+
+static int transact(dqlite_client *client, void *context) {
+    struct transaction *transaction = context;
+    free(*transaction->value);
+    *transaction->value = NULL;
+    return query(client, transaction->sql, transaction->value);
+}
+
 static int run(dqlite_client *client, const char *verb, const char *sql, char **value) {
     if (strcmp(verb, "execute") == 0) return dqlite_client_exec(client, sql);
     if (strcmp(verb, "query") == 0) return query(client, sql, value);
-    int status = dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE);
-    if (!status) status = query(client, sql, value);
-    if (!status) status = dqlite_client_commit(client);
-    dqlite_client_rollback(client);
-    return status;
+    return dqlite_client_write(client, transact, &(struct transaction){sql, value});
 }
 
 // The scenarios expect one request for each call, as if the statement had been prepared earlier.
@@ -79,7 +87,7 @@ static void *answer(void *argument) {
     char *sql = strchr(caller->line, ' '), *value = NULL;
     *sql = 0;
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, strtol(sql + 1, &sql, 10)));
-    int status = (client->session ? run_in_session : run)(client, caller->line, sql, &value);
+    int status = (client->session && !client->renewal.setup ? run_in_session : run)(client, caller->line, sql, &value);
     caller->is_busy = false;
     if (status) {
         const char *outcome = outcomes[dqlite_client_error_outcome(client)];
@@ -95,7 +103,8 @@ static void *answer(void *argument) {
     return NULL;
 }
 
-void serve_scenario(const char *addresses, const char *database, bool has_sessions) {
+void serve_scenario(const char *addresses, const char *database, const char *kind) {
+    bool has_sessions = *kind, renews = strcmp(kind, "--renewing") == 0;
     char *line = NULL;
     for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) {
         struct caller *caller = callers;
@@ -110,6 +119,7 @@ void serve_scenario(const char *addresses, const char *database, bool has_sessio
             CHECK(dqlite_client_open(addresses, database, &caller->client) == DQLITE_CLIENT_OK);
             CHECK(dqlite_client_set_option(caller->client, DQLITE_CLIENT_HEARTBEATS, 1) == DQLITE_CLIENT_OK);
             CHECK(dqlite_client_set_option(caller->client, DQLITE_CLIENT_SESSION, has_sessions) == DQLITE_CLIENT_OK);
+            CHECK(!renews || dqlite_client_set_session_setup(caller->client, "PRAGMA recursive_triggers = ON") == 0);
         }
         caller->is_busy = true;
         caller->line = strdup(line);

@@ -1,46 +1,9 @@
 // Errors and lost connections with DQLITE_CLIENT_SESSION. scripts.c compares its results with SQLite.
-#include "support.h"
+#include "lossy.h"
 
-#include <errno.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
-
-#define NUMBERS "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
-#define STATE(state) CHECK(dqlite_client_transaction_state(client) == DQLITE_CLIENT_##state)
-
-// A transport that breaks at the next request with a `~` in a comment, or at its response.
-static _Atomic enum { NOTHING, REQUEST, RESPONSE, NEXT_BYTES } loss;
-// A client to interrupt when that response has arrived, and whether it then still gets the response.
-static dqlite_client *impatient;
-static bool is_only_late;
-
-static void *lossy_open(void *context, int socket, const char *address) {
-    (void)context, (void)address;
-    return (void *)(intptr_t)socket;
-}
-
-static int64_t lossy_read(void *stream, void *bytes, size_t size) {
-    ssize_t count = recv((int)(intptr_t)stream, bytes, size, loss == NEXT_BYTES ? MSG_PEEK : 0);
-    if (count < 0) return errno == EAGAIN ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
-    if (loss != NEXT_BYTES) return count;
-    loss = NOTHING;
-    if (impatient) dqlite_client_interrupt(impatient);
-    return is_only_late ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
-}
-
-static int64_t lossy_write(void *stream, const void *bytes, size_t size) {
-    bool is_marked = false;
-    for (size_t index = 0; index + 3 <= size; index++) is_marked |= memcmp((const char *)bytes + index, "--~", 3) == 0;
-    if (is_marked && loss == REQUEST) shutdown((int)(intptr_t)stream, SHUT_RDWR);
-    if (is_marked) loss = loss == RESPONSE ? NEXT_BYTES : NOTHING;
-    ssize_t count = send((int)(intptr_t)stream, bytes, size, 0);
-    return count >= 0 ? count : errno == EAGAIN ? DQLITE_CLIENT_WANT_WRITE : DQLITE_CLIENT_IO_FAILED;
-}
-
-static void lossy_close(void *stream) {
-    (void)stream;
-}
 
 // Checks that nothing runs until the session is replaced, and that the table then has this many rows. Empties it.
 static void check_loss(dqlite_client *client, int rows) {
@@ -128,27 +91,53 @@ static void lost_commit_stays_in_doubt(dqlite_client *client) {
 }
 
 static void rows_continue_after_a_rollback(dqlite_client *client) {
-    dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT i, zeroblob(?) FROM n LIMIT ?");
-    // The size and the number of rows: one part, several parts, and no end.
-    const int results[][2] = {{1, 3}, {100000, 30}, {1000000, -1}};
-    for (int index = 0; index < 3; index++) {
-        OK(dqlite_client_bind_int64(stmt, 1, results[index][0]));
-        OK(dqlite_client_bind_int64(stmt, 2, results[index][1]));
-        OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (1)"));
-        int rows = 0, status;
-        while ((status = dqlite_client_step(stmt)) == DQLITE_CLIENT_ROW) {
-            CHECK(dqlite_client_column_int64(stmt, 0) == ++rows);
-            if (rows == 2) dqlite_client_rollback(client);
+    dqlite_client_stmt *stmt = prepare(client, "VALUES (1), (2), (3), (4), (5)");
+    for (int is_sql = 0; is_sql < 2; is_sql++) {
+        OK(dqlite_client_exec(client, "BEGIN"));
+        for (int row = 1; row <= 5; row++) {
+            ROW(stmt);
+            CHECK(dqlite_client_column_int64(stmt, 0) == row);
+            if (row != 2) continue;
+            OK(dqlite_client_exec(client, "INSERT INTO t VALUES (1)"));
+            if (is_sql) OK(dqlite_client_exec(client, "ROLLBACK"));
+            dqlite_client_rollback(client);
         }
-        if (index == 2) FAILS(status, TOO_BIG, NOT_COMMITTED, "rolled back");
-        CHECK(index == 2 || (status == DQLITE_CLIENT_DONE && rows == results[index][1]));
+        DONE(stmt);
         CHECK(integer(client, "SELECT count(*) FROM t") == 0);
     }
     dqlite_client_finalize(stmt);
 }
 
+static void undone_rows_are_not_returned(dqlite_client *client) {
+    dqlite_client_stmt *stmt = prepare(client, "SELECT x FROM t");
+    for (int is_sql = 0; is_sql < 2; is_sql++) {
+        OK(dqlite_client_exec(client, "BEGIN; INSERT INTO t VALUES (1), (2)"));
+        ROW(stmt);
+        if (is_sql) OK(dqlite_client_exec(client, "ROLLBACK"));
+        dqlite_client_rollback(client);
+        FAILS(dqlite_client_step(stmt), TRANSACTION_ENDED, NOT_COMMITTED, "undone");
+        DONE(stmt);
+    }
+    dqlite_client_finalize(stmt);
+}
+
+static void rollback_does_not_wait_for_a_query(dqlite_client *client) {
+    // The first row fills a part, and the query never finds a fifth.
+    dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT zeroblob(100000) FROM n WHERE i < 5");
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE kept (x)"));
+    OK(dqlite_client_exec(client, "BEGIN IMMEDIATE"));
+    ROW(stmt);
+    time_t start = time(NULL);
+    dqlite_client_rollback(client);
+    // This is half of the call's timeout.
+    CHECK(time(NULL) - start < 60);
+    FAILS(dqlite_client_step(stmt), TRANSACTION_ENDED, NOT_COMMITTED, "still running");
+    OK(dqlite_client_exec(client, "DROP TABLE kept"));
+    dqlite_client_finalize(stmt);
+}
+
 static void repeated_statement_starts_again(dqlite_client *client) {
-    enum { WRITE, BIND, EXECUTE, BEGIN, RESET };
+    enum { WRITE, BIND, EXECUTE, RESET };
     for (int way = WRITE; way <= RESET; way++) {
         dqlite_client_stmt *stmt = prepare(client, way == WRITE ? "INSERT INTO t VALUES (?) RETURNING x" : "SELECT ?");
         OK(dqlite_client_bind_int64(stmt, 1, 1));
@@ -157,13 +146,35 @@ static void repeated_statement_starts_again(dqlite_client *client) {
         dqlite_client_rollback(client);
         if (way == BIND) OK(dqlite_client_bind_int64(stmt, 1, 2));
         if (way == EXECUTE) OK(dqlite_client_execute(stmt));
-        if (way == BEGIN) OK(dqlite_client_exec(client, "BEGIN"));
         if (way == RESET) OK(dqlite_client_reset_session(client));
         ROW(stmt);
         dqlite_client_finalize(stmt);
         dqlite_client_rollback(client);
     }
     CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+}
+
+static void next_transaction_gets_no_wrong_row(dqlite_client *client, const char *addresses) {
+    dqlite_client_stmt *stmt = prepare(client, "VALUES (1), (2)");
+    dqlite_client *other = open_patiently(addresses, "sessions");
+    for (int is_repeated = 0; is_repeated < 2; is_repeated++) {
+        OK(dqlite_client_exec(client, "BEGIN"));
+        OK(dqlite_client_exec(client, "SELECT * FROM t"));
+        ROW(stmt);
+        if (is_repeated) {
+            CHECK(dqlite_client_exec(other, "INSERT INTO t VALUES (1); DELETE FROM t") == DQLITE_CLIENT_OK);
+            CHECK(dqlite_client_exec(client, "INSERT INTO t VALUES (1)") && dqlite_client_error_is_temporary(client));
+        }
+        dqlite_client_rollback(client);
+        OK(dqlite_client_exec(client, "BEGIN"));
+        if (!is_repeated) FAILS(dqlite_client_step(stmt), TRANSACTION_ENDED, NOT_COMMITTED, "another transaction");
+        ROW(stmt);
+        CHECK(dqlite_client_column_int64(stmt, 0) == 1);
+        OK(dqlite_client_reset(stmt));
+        dqlite_client_rollback(client);
+    }
+    dqlite_client_close(other);
+    dqlite_client_finalize(stmt);
 }
 
 static void only_an_unused_session_is_replaced(dqlite_client *client) {
@@ -209,7 +220,13 @@ static void busy_timeout_limits_the_wait(dqlite_client *client, const char *addr
     OK(dqlite_client_exec(client, "PRAGMA busy_timeout = 0"));
     FAILS(dqlite_client_exec(client, "BEGIN IMMEDIATE"), ERROR, NOT_COMMITTED, "locked");
     CHECK(!strstr(dqlite_client_error_message(client), "CALL_TIMEOUT"));
+    // The error is temporary, so the same call has to succeed later.
+    const char *script = "BEGIN; INSERT INTO t VALUES (1); DELETE FROM t; COMMIT";
+    FAILS(dqlite_client_exec(client, script), ERROR, NOT_COMMITTED, "locked");
+    STATE(NO_TRANSACTION);
     dqlite_client_close(holder);
+    OK(dqlite_client_exec(client, "PRAGMA busy_timeout = 60000"));
+    OK(dqlite_client_exec(client, script));
     OK(dqlite_client_reset_session(client));
 }
 
@@ -252,7 +269,7 @@ static void nothing_bypasses_the_session(dqlite_client *client) {
 
 void test_sessions(const char *addresses) {
     dqlite_client *client = open_patiently(addresses, "sessions");
-    OK(dqlite_client_set_transport(client, NULL, lossy_open, lossy_read, lossy_write, lossy_close));
+    make_lossy(client);
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
     OK(dqlite_client_exec(
         client, "CREATE TABLE t (x PRIMARY KEY); CREATE TABLE child (x REFERENCES t DEFERRABLE INITIALLY DEFERRED)"));
@@ -261,7 +278,10 @@ void test_sessions(const char *addresses) {
     RUN(timeout_leaves_no_new_transaction, client);
     RUN(lost_commit_stays_in_doubt, client);
     RUN(rows_continue_after_a_rollback, client);
+    RUN(undone_rows_are_not_returned, client);
+    RUN(rollback_does_not_wait_for_a_query, client);
     RUN(repeated_statement_starts_again, client);
+    RUN(next_transaction_gets_no_wrong_row, client, addresses);
     RUN(session_stays_with_the_parent, client);
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_HEARTBEATS, 1));
     RUN(only_an_unused_session_is_replaced, client);

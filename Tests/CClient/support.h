@@ -40,6 +40,8 @@ void test_statements(const char *addresses);
 void test_reading(const char *addresses);
 void test_scripts(const char *addresses);
 void test_sessions(const char *addresses);
+void test_renewal(const char *addresses);
+void test_callbacks(const char *addresses);
 void test_tokens(const char *path);
 void test_batches(const char *addresses);
 void test_processes(const char *addresses);
@@ -48,7 +50,7 @@ void test_failover(const char *addresses);
 void test_ledger(const char *addresses);
 // The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
 void try_tls(char **arguments);
-// Runs the calls of Tests/ClientScenarios.
-void serve_scenario(const char *addresses, const char *database, bool has_sessions);
+// Runs the calls of Tests/ClientScenarios. The kind of the clients is "", "--session", or "--renewing".
+void serve_scenario(const char *addresses, const char *database, const char *kind);
 
 #endif

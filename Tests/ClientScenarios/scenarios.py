@@ -1,4 +1,5 @@
-"""Tests a client library against real nodes. `scripts/test-clients c` runs these scenarios for Swift and for C.
+"""Tests a client library against real nodes. `scripts/test-clients c` runs these scenarios for Swift and for C,
+and `scripts/test-python` for Python.
 
 Usage: scenarios.py DQLITE NAME=COMMAND... [SCENARIO...]
 
@@ -145,6 +146,32 @@ def lost_response(stage: Stage) -> None:
     stage.wait_for_rows(1)
     stage.link.cut()
     clients.expect("ok - 1")
+    clients.call("query", COUNT, "ok - 1")
+
+
+@scenario
+def lost_transaction(stage: Stage) -> None:
+    clients = stage.start(size=3)
+    stage.link.holds = b"INSERT"
+    clients.start("transaction", INSERT + " RETURNING x")
+    wait_until(lambda: stage.link.held >= len(stage.programs))
+    stage.first.kill()
+    stage.link.release()
+    clients.expect("ok - a")
+    clients.call("query", COUNT, "ok - 1")
+
+
+@scenario
+def lost_commit(stage: Stage) -> None:
+    clients = stage.start()
+    stage.link.holds = b"COMMIT"
+    clients.start("transaction", INSERT + " RETURNING x")
+    wait_until(lambda: stage.link.held >= len(stage.programs))
+    stage.link.drops_responses = True
+    stage.link.release()
+    stage.wait_for_rows(1)
+    stage.link.cut()
+    clients.expect("ok - a")
     clients.call("query", COUNT, "ok - 1")
 
 

@@ -15,14 +15,15 @@
 // Processes. In the child of a fork(), a client leaves its connection to the parent, and makes its own. A transaction
 // or an unfinished result continues only in the parent. No other thread may be using the client during the fork().
 //
-// Deadlines. Every call ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a request is still running
-// then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn its outcome. On a
-// distant link, that wait and DQLITE_CLIENT_LIVENESS_TIMEOUT_MS last at least four round trips.
+// Deadlines. Every call without a callback ends within DQLITE_CLIENT_CALL_TIMEOUT_MS, including all retries. If a
+// request is still running then, the client cancels it, and waits up to DQLITE_CLIENT_PROBE_TIMEOUT_MS longer to learn
+// its outcome. On a distant link, that wait and DQLITE_CLIENT_LIVENESS_TIMEOUT_MS last at least four round trips.
 //
 // Retries. If the leader fails, changes, or is busy, the client repeats a statement if it only reads, or if it was
 // certainly not committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that
 // response. It never repeats a write whose outcome stays unknown, a statement in a transaction, a query that has
-// returned a row, or a write that the node has refused in an overload.
+// returned a row, or a write that the node has refused in an overload. dqlite_client_write() and dqlite_client_read()
+// repeat whole transactions.
 //
 // Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
 #ifndef DQLITE_CLIENT_H
@@ -82,7 +83,7 @@ enum {
     DQLITE_CLIENT_PROTOCOL_ERROR = 10,
     // The transaction has already ended. Call dqlite_client_rollback().
     DQLITE_CLIENT_TRANSACTION_ENDED = 11,
-    // Only with DQLITE_CLIENT_SESSION: the session has ended. Call dqlite_client_reset_session().
+    // Only with a session: it has ended, and cannot renew itself. Call dqlite_client_reset_session().
     DQLITE_CLIENT_SESSION_LOST = 12,
     // Not errors: the results of dqlite_client_step().
     DQLITE_CLIENT_ROW = 100,
@@ -169,7 +170,7 @@ enum {
     // 1 makes dqlite_client_bind_*() fail with DQLITE_CLIENT_MISUSE while the statement's rows are being read, as in
     // SQLite (0). Set it in new programs: after a forgotten dqlite_client_reset(), a step would return an old row.
     DQLITE_CLIENT_STRICT_BINDS = 9,
-    // 1 runs all calls in one session (0); see "Sessions". Set it in bindings for other languages, and for migrations.
+    // 1 runs all calls in one session (0); see "Sessions". dqlite_client_set_session_setup() sets it too.
     DQLITE_CLIENT_SESSION = 10
 };
 
@@ -182,6 +183,14 @@ DQLITE_CLIENT_API int dqlite_client_set_option(dqlite_client *client, int option
 // not during or after dqlite_client_close().
 DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 
+// Returns 0 to let the call continue, or another value for the effect of dqlite_client_interrupt(). It must not use the
+// client.
+typedef int dqlite_client_interrupt_hook(void *context);
+// Sets a hook that runs on the calling thread while a call waits: after each signal, and every 100 ms. A binding can
+// run the signal handlers of its language there, so that Ctrl-C stops a call. If `hook` is NULL, there is none.
+DQLITE_CLIENT_API void
+dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_hook *hook, void *context);
+
 // MARK: Sessions
 //
 // With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite. PRAGMA settings and TEMP objects last
@@ -189,17 +198,28 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 // asks for the lost response of any statement that commits. If an error ends the transaction of an earlier call, all
 // statements fail until you call dqlite_client_rollback().
 //
-// A call outside a transaction that times out or is interrupted leaves none open. The rollback can take another
-// DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction, as in SQLite.
+// A call outside a transaction that times out, is interrupted, or fails with SQLITE_BUSY leaves none open. The rollback
+// can take another DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction, as in
+// SQLite.
 //
 // The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
-// All statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings. That error has an
-// outcome, and is not temporary.
+// Unless it renews itself, all statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings.
+// That error has an outcome, and is not temporary.
 //
 // A session needs nodes of 0.5.0 or later. It excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
 
-// Rolls back an open transaction, and replaces the session with an empty one. Run your PRAGMAs again afterward.
-// Prepared statements remain usable.
+// Gives the client a new session that renews itself. Use this in bindings for other languages. `setup` is SQL that runs
+// before the first statement of this session and of each later one, such as "PRAGMA recursive_triggers = ON", or "". It
+// must be safe to repeat, and must leave no transaction open. If it fails, so does the call that has needed it.
+//
+// The node reports whether the session gets a setting, a TEMP object, or TEMP rows after its setup. If it has not, the
+// client replaces a session that has ended, and carries over the results of last_insert_rowid(), changes(), and
+// total_changes(). A failover then has the same effects as without a session. Otherwise, and with nodes up to 0.7.0,
+// statements fail with DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help.
+DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
+
+// Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
+// other PRAGMAs again afterward. Prepared statements remain usable.
 DQLITE_CLIENT_API int dqlite_client_reset_session(dqlite_client *client);
 
 // MARK: Statements
@@ -302,6 +322,41 @@ DQLITE_CLIENT_API int64_t dqlite_client_column_size(const dqlite_client_stmt *st
 
 // MARK: Transactions
 
+// The statements of a transaction. Returns DQLITE_CLIENT_OK to commit it. Any other value rolls it back: return the
+// code of a call that has failed, or a negative number for an error of your own.
+//
+// It can run several times, so it must have no effect outside the database. Store its results in `context`, overwrite
+// them in each run, and use them only after the transaction has returned. It must not begin or end a transaction,
+// replace the session, close the client, or leave with longjmp() or an exception.
+typedef int dqlite_client_callback(dqlite_client *client, void *context);
+
+// Takes the write lock, runs `callback`, and commits. If the leader fails before the commit, or if the callback has
+// seen rows that a failover has discarded, this function runs it again. If the response to the commit is lost, it asks
+// the leader for that. It never commits twice, and reports an overload at once.
+//
+// Returns DQLITE_CLIENT_OK, the value with which the callback has rolled back, or an error code. Concurrent writes use
+// group commit, so the callback can see rows that are not committed yet. You get its value only after the leader has
+// confirmed those. The functions dqlite_client_error_*() describe every failure, with the outcome of the transaction.
+//
+// DQLITE_CLIENT_CALL_TIMEOUT_MS limits the time in which runs can begin, including the wait for the lock. It applies
+// separately to each statement, and to the commit. After dqlite_client_interrupt(), all further statements fail, and
+// the transaction rolls back unless its commit has begun.
+//
+// Each run ends with a reset of the statements that it has started. A statement whose rows you were reading before
+// this call keeps its row, but the callback cannot step it.
+//
+// Inside the callback of another write, this function runs `callback` once, in a savepoint.
+DQLITE_CLIENT_API int dqlite_client_write(dqlite_client *client, dqlite_client_callback *callback, void *context);
+
+// Runs `callback` like dqlite_client_write(), but takes no lock. All its queries see one snapshot. It can run only a
+// SELECT or VALUES, with dqlite_client_step(). Inside another callback, it runs once, in that transaction.
+DQLITE_CLIENT_API int dqlite_client_read(dqlite_client *client, dqlite_client_callback *callback, void *context);
+
+// MARK: Transactions without a callback
+//
+// The client cannot repeat such a transaction. If a call fails, call dqlite_client_rollback(). If the error is
+// temporary, you can then begin again.
+
 enum {
     // Acquires the write lock first. Use this for transactions that write.
     DQLITE_CLIENT_IMMEDIATE = 0,
@@ -324,18 +379,23 @@ enum {
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
-// unread rows of a statement. If the call fails, the outcome says whether it was committed. With DQLITE_CLIENT_SESSION,
-// a failure leaves the transaction in place, as in SQLite, so commit again or roll back. If the transaction is lost and
-// may be committed, no error says "not committed" until you call dqlite_client_rollback() or reset the session.
+// unread rows of a statement. If the call fails, the outcome says whether it was committed, and the transaction's
+// statements are reset. With DQLITE_CLIENT_SESSION, a failure leaves the transaction in place instead, as in SQLite, so
+// commit again or roll back. If the transaction is lost and may be committed, no error says "not committed" until you
+// call dqlite_client_rollback() or reset the session.
 DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 
 // Rolls back the transaction. If the node does not confirm the rollback, the client closes the connection, which has
 // the same effect. Does nothing outside a transaction.
 //
-// Without a session, this first resets the transaction's statements whose rows are being read. With
-// DQLITE_CLIENT_SESSION, it resets only writes, and first receives the remaining rows of a query, which continues with
-// them. If they need too much memory or time, as dqlite_client_step() describes, a later step fails. The query starts
-// again instead if its next use is a bind, dqlite_client_execute(), or a step in a new transaction or session.
+// Without a session, this first resets the transaction's statements whose rows are being read. With a session, it
+// resets only writes, and cancels a query that is still running. A query continues with the rows that have arrived,
+// unless the transaction had written before it. Where rows are missing, a step fails with
+// DQLITE_CLIENT_TRANSACTION_ENDED. A bind or dqlite_client_execute() resets the query.
+//
+// If the transaction was lost or had a temporary error, a step in the next one starts the query again. Otherwise, such
+// a step continues, as in SQLite, if the session has a setup. Without one, it fails, because some programs expect the
+// first row, and others the next.
 DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
 
 // The states of a transaction.

@@ -18,6 +18,11 @@ class Link:
         # The seconds that bytes need in each direction, and the bytes per second of each connection.
         self.delay, self.rate = 0.0, float("inf")
         self.drops_responses = False
+        # Until `release`, a connection delivers nothing from the request on that contains the text `holds`, after
+        # `skips` such requests have passed. Its client also does not learn that it has ended.
+        self.holds: bytes | None = None
+        self.skips = self.held = 0
+        self._released = threading.Event()
         # For each connection, the bytes that the client has sent, and those that it has got.
         self.requests: list[bytearray] = []
         self.responses: list[bytearray] = []
@@ -31,6 +36,7 @@ class Link:
 
     def __exit__(self, *_: object) -> None:
         self.sockets.append(self.listener)
+        self.release()
         self.cut()
         for end in self.sockets:
             end.close()
@@ -41,6 +47,18 @@ class Link:
         for end in ends:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
+
+    def release(self) -> None:
+        self.holds = None
+        self._released.set()
+
+    def _hold(self, request: bytes) -> None:
+        if self.holds is None or self.holds not in request:
+            return
+        self.skips -= 1
+        if self.skips < 0:
+            self.held += 1
+            self._released.wait()
 
     def _start(self, work: Callable[[], None]) -> None:
         threading.Thread(target=work, daemon=True).start()
@@ -75,8 +93,12 @@ class Link:
             with contextlib.suppress(OSError):
                 while (item := pieces.get())[1]:
                     time.sleep(max(0, item[0] - time.monotonic()) + len(item[1]) / self.rate)
+                    if not is_response:
+                        self._hold(item[1])
                     target.sendall(item[1])
                     record.extend(item[1])
+                if self.held:
+                    self._released.wait()
                 target.shutdown(socket.SHUT_RDWR)
 
         self._start(read)

@@ -1,0 +1,195 @@
+"""Kills the leader, or transfers its leadership, before each request of the function `sell` in docs/clients.md.
+
+Usage: guide.py DQLITE [--full] [c=PREFIX] [go=go] [python=INTERPRETER]
+
+PREFIX is where the C library is installed. Without --full, the fault comes only before the commit.
+
+Each program gets the members with the leader first, a link to the leader, and its database. It prints `ready`,
+waits for a line, sells one item, and prints the stock that is left, or `-` if it does not learn that. While the
+link holds its request, another client sells the same item.
+"""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "Tests/Harnesses/Support"))
+from clients import PATIENCE  # noqa: E402
+from link import Link  # noqa: E402
+from local_nodes import local_nodes, wait_until  # noqa: E402
+
+MAIN_IN_C = r"""
+#include <stdio.h>
+int main(int argc, char **argv) {
+    dqlite_client *client;
+    struct sale sale = {.number = 1, .item = 1};
+    int status = dqlite_client_open(argv[argc - 2], argv[argc - 1], &client);
+    if (!status) status = dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 60000);
+    if (!status && argv[1][0] == '-') status = dqlite_client_set_session_setup(client, "PRAGMA cache_size = 10");
+    if (!status) status = dqlite_client_prepare(client, "%s", &sale.insert);
+    if (!status) status = dqlite_client_prepare(client, "%s", &sale.take);
+    if (!status) puts("ready"), fflush(stdout), getchar(), status = sell(client, &sale);
+    return status ? puts(dqlite_client_error_message(client)) : printf("%%d\n", (int)sale.stock_left) < 0;
+}
+"""
+
+MAIN_IN_PYTHON = """
+import sys
+connection = dqlite.connect(sys.argv[2], sys.argv[3], timeout=60)
+connection.execute("SELECT 1").fetchall()
+input("ready\\n")
+print(sell(connection, 1, 1))
+"""
+
+# go-dqlite always connects to the address that the leader advertises.
+MAIN_IN_GO = """package main
+import ("context"; "database/sql"; "fmt"; "net"; "os"; "strings"; "time")
+import ("github.com/canonical/go-dqlite/client"; "github.com/canonical/go-dqlite/driver")
+func main() {
+    ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+    defer cancel()
+    members, nodes, isReady := []client.NodeInfo{}, client.NewInmemNodeStore(), false
+    for _, address := range strings.Split(os.Args[1], ",") {
+        members = append(members, client.NodeInfo{Address: address})
+    }
+    nodes.Set(ctx, members)
+    dqlite, _ := driver.New(nodes, driver.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
+        if !isReady && address == members[0].Address { address = os.Args[2] }
+        return client.DefaultDialFunc(ctx, address)
+    }))
+    sql.Register("dqlite", dqlite)
+    db, _ := sql.Open("dqlite", os.Args[3])
+    if err := db.PingContext(ctx); err != nil { panic(err) }
+    isReady = true
+    fmt.Println("ready")
+    fmt.Scanln()
+    if err := sell(ctx, db, 1, 1); err != nil { panic(err) }
+    fmt.Println("-")
+}
+"""
+
+
+def example(name):
+    guide = (ROOT / "docs/clients.md").read_text()
+    (code,) = re.findall(rf"^```\w+\n((?://|#) {re.escape(name)}\n.*?)^```$", guide, re.MULTILINE | re.DOTALL)
+    return code
+
+
+def build(language, tool):
+    """Returns the commands of a language's programs, by their names."""
+    if language == "python":
+        pathlib.Path("sell.py").write_text(example("sell.py") + MAIN_IN_PYTHON)
+        return {"python": [tool, "sell.py"]}
+    if language == "go":
+        pathlib.Path("sell.go").write_text(example("sell.go"))
+        pathlib.Path("main.go").write_text(MAIN_IN_GO)
+        variables = {"GO111MODULE": "off", "GOFLAGS": "", "GOPATH": "/usr/share/gocode"}
+        subprocess.run([tool, "build", "-o", "in-go", "sell.go", "main.go"], env=os.environ | variables, check=True)
+        return {"go": ["./in-go"]}
+    code = example("sell.c")
+    pathlib.Path("sell.c").write_text(code + MAIN_IN_C % tuple(re.findall(r"; +// ([A-Z].*)", code)))
+    subprocess.run(["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{tool}/include", "sell.c",
+                    f"{tool}/lib/libdqlite-client.a", "-lprotobuf-c", "-o", "in-c"], check=True)
+    return {"c": ["./in-c"], "session": ["./in-c", "--session"]}
+
+
+class Trial:
+    """One run of all programs, each with its own database."""
+
+    def __init__(self, nodes, programs):
+        self.nodes, self.programs = nodes, programs
+
+    def command(self, verb, *arguments):
+        members = ",".join(node.address for node in self.nodes)
+        command = [self.nodes[0].program, *verb.split(), "--members", members, *arguments]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=PATIENCE)
+
+    def sql(self, database, sql):
+        result = self.command("sql", "--format", "csv", database, sql)
+        assert result.returncode == 0
+        return result.stdout.split()[1:]
+
+    def find_leader(self):
+        found = []
+        wait_until(lambda: found.extend(
+            node for line in self.command("member list").stdout.splitlines() for node in self.nodes
+            if "leader" in line and node.address in line) or found)
+        return found[0]
+
+    def run(self, fault, text, skips):
+        """Returns the names of the programs whose request the fault has preceded."""
+        for name in self.programs:
+            self.sql(name, """BEGIN; CREATE TABLE IF NOT EXISTS sale (number UNIQUE, item); DELETE FROM sale;
+                CREATE TABLE IF NOT EXISTS item (id INTEGER PRIMARY KEY, stock); REPLACE INTO item VALUES (1, 10);
+                COMMIT""")
+        leader = self.find_leader()
+        members = ",".join(node.address for node in sorted(self.nodes, key=lambda node: node is not leader))
+        with contextlib.ExitStack() as stack:
+            running = {}
+            for name, command in self.programs.items():
+                link = stack.enter_context(Link(leader.port))
+                process = stack.enter_context(subprocess.Popen(
+                    [*command, members, link.address, name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+                stack.callback(process.kill)
+                assert (line := process.stdout.readline()) == "ready\n", f"{name}: {line}"
+                running[name] = link, process
+            for link, process in running.values():
+                link.holds, link.skips = text, skips
+                print(file=process.stdin, flush=True)
+            wait_until(lambda: all(link.held or process.poll() is not None for link, process in running.values()))
+            held = [name for name, (link, _) in running.items() if link.held]
+            if fault == "kill":
+                leader.kill()
+            else:
+                # An election can make a transfer fail.
+                wait_until(lambda: self.command("transfer").returncode == 0)
+            for name in held:
+                self.sql(name, "BEGIN IMMEDIATE; INSERT INTO sale VALUES (2, 1); UPDATE item SET stock = stock - 1; END")
+            for link, _ in running.values():
+                link.release()
+            for name, (_, process) in running.items():
+                self.judge(name, process.communicate(timeout=2 * PATIENCE)[0].strip(), name in held)
+        if fault == "kill":
+            leader.start()
+        return held
+
+    def judge(self, name, answer, has_rival):
+        sales = [row.split(",") for row in self.sql(name, "SELECT number, stock FROM sale, item ORDER BY sale.rowid")]
+        numbers = [number for number, _ in sales]
+        assert sorted(numbers) == ["1", "2"][:1 + has_rival], f"{name} has answered {answer!r}, and left {sales}"
+        assert int(sales[0][1]) == 10 - len(sales), f"{name} has left {sales}"
+        assert answer in ("-", str(9 - numbers.index("1"))), f"{name} has answered {answer!r} after {sales}"
+
+
+def main(dqlite, *arguments):
+    dqlite = os.path.abspath(dqlite)
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), local_nodes(dqlite, 3) as nodes:
+        programs = {}
+        for language, _, tool in (argument.partition("=") for argument in arguments if argument != "--full"):
+            programs |= build(language, tool)
+        assert programs, __doc__
+        for node in nodes:
+            joins = ["--join", nodes[0].address] if node is not nodes[0] else []
+            node.start("--election-timeout", "800ms", "--heartbeat-interval", "50ms", *joins)
+        trial = Trial(nodes, programs)
+        for fault in "kill", "transfer":
+            if "--full" not in arguments:
+                assert trial.run(fault, b"COMMIT", 0) == list(programs)
+                print(f"{fault} before the commit: {', '.join(programs)}")
+                continue
+            for skips in itertools.count():
+                if not (held := trial.run(fault, b"", skips)):
+                    break
+                print(f"{fault} before request {skips + 1}: {', '.join(held)}", flush=True)
+            # Each example sends at least BEGIN, two statements, and COMMIT.
+            assert skips >= 4
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
