@@ -421,4 +421,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("StatementCosts", Dqlite_StatementCosts.self) {
         UnsafeMutableRawPointer(dqlite__statement_costs__unpack(nil, $0, $1))
     },
+    OracleMessage("SessionState", Dqlite_SessionState.self) {
+        UnsafeMutableRawPointer(dqlite__session_state__unpack(nil, $0, $1))
+    },
+    OracleMessage("ResumeSessionRequest", Dqlite_ResumeSessionRequest.self) {
+        UnsafeMutableRawPointer(dqlite__resume_session_request__unpack(nil, $0, $1))
+    },
 ]

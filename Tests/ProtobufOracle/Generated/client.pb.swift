@@ -116,6 +116,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case namedSessions // = 6
   case checkedReads // = 7
   case turns // = 8
+  case sessionState // = 9
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -133,6 +134,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 6: self = .namedSessions
     case 7: self = .checkedReads
     case 8: self = .turns
+    case 9: self = .sessionState
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -148,6 +150,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .namedSessions: return 6
     case .checkedReads: return 7
     case .turns: return 8
+    case .sessionState: return 9
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -163,6 +166,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .namedSessions,
     .checkedReads,
     .turns,
+    .sessionState,
   ]
 
 }
@@ -785,45 +789,75 @@ public nonisolated struct Dqlite_WeightRequest: Sendable {
   public init() {}
 }
 
-public nonisolated struct Dqlite_FailureResponse: Sendable {
+public nonisolated struct Dqlite_FailureResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var code: UInt64 = 0
+  public var code: UInt64 {
+    get {_storage._code}
+    set {_uniqueStorage()._code = newValue}
+  }
 
-  public var message: String = String()
+  public var message: String {
+    get {_storage._message}
+    set {_uniqueStorage()._message = newValue}
+  }
 
-  public var outcome: Dqlite_WriteOutcome = .unspecified
+  public var outcome: Dqlite_WriteOutcome {
+    get {_storage._outcome}
+    set {_uniqueStorage()._outcome = newValue}
+  }
 
-  public var leaderAddress: String = String()
+  public var leaderAddress: String {
+    get {_storage._leaderAddress}
+    set {_uniqueStorage()._leaderAddress = newValue}
+  }
 
-  public var awaitedWriteLock: Bool = false
+  public var awaitedWriteLock: Bool {
+    get {_storage._awaitedWriteLock}
+    set {_uniqueStorage()._awaitedWriteLock = newValue}
+  }
 
-  public var unknownRequest: Bool = false
+  public var unknownRequest: Bool {
+    get {_storage._unknownRequest}
+    set {_uniqueStorage()._unknownRequest = newValue}
+  }
 
-  public var failedStatement: UInt64 = 0
+  public var failedStatement: UInt64 {
+    get {_storage._failedStatement}
+    set {_uniqueStorage()._failedStatement = newValue}
+  }
 
-  public var isSafeToLog: Bool = false
+  public var isSafeToLog: Bool {
+    get {_storage._isSafeToLog}
+    set {_uniqueStorage()._isSafeToLog = newValue}
+  }
 
   public var end: Dqlite_StatementEnd {
-    get {_end ?? Dqlite_StatementEnd()}
-    set {_end = newValue}
+    get {_storage._end ?? Dqlite_StatementEnd()}
+    set {_uniqueStorage()._end = newValue}
   }
   /// Returns true if `end` has been explicitly set.
-  public var hasEnd: Bool {self._end != nil}
+  public var hasEnd: Bool {_storage._end != nil}
   /// Clears the value of `end`. Subsequent reads from it will return its default value.
-  public mutating func clearEnd() {self._end = nil}
+  public mutating func clearEnd() {_uniqueStorage()._end = nil}
 
-  public var awaitsDefinition: Bool = false
+  public var awaitsDefinition: Bool {
+    get {_storage._awaitsDefinition}
+    set {_uniqueStorage()._awaitsDefinition = newValue}
+  }
 
-  public var isOverload: Bool = false
+  public var isOverload: Bool {
+    get {_storage._isOverload}
+    set {_uniqueStorage()._isOverload = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _end: Dqlite_StatementEnd? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Dqlite_StatementEnd: Sendable {
@@ -841,9 +875,59 @@ public nonisolated struct Dqlite_StatementEnd: Sendable {
 
   public var rowsAffected: UInt64 = 0
 
+  public var session: Dqlite_SessionState {
+    get {_session ?? Dqlite_SessionState()}
+    set {_session = newValue}
+  }
+  /// Returns true if `session` has been explicitly set.
+  public var hasSession: Bool {self._session != nil}
+  /// Clears the value of `session`. Subsequent reads from it will return its default value.
+  public mutating func clearSession() {self._session = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _session: Dqlite_SessionState? = nil
+}
+
+public nonisolated struct Dqlite_SessionState: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var version: UInt64 = 0
+
+  public var lastInsertRowid: Int64 = 0
+
+  public var changes: Int64 = 0
+
+  public var totalChanges: Int64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_ResumeSessionRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var state: Dqlite_SessionState {
+    get {_state ?? Dqlite_SessionState()}
+    set {_state = newValue}
+  }
+  /// Returns true if `state` has been explicitly set.
+  public var hasState: Bool {self._state != nil}
+  /// Clears the value of `state`. Subsequent reads from it will return its default value.
+  public mutating func clearState() {self._state = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _state: Dqlite_SessionState? = nil
 }
 
 public nonisolated struct Dqlite_ServerResponse: Sendable {
@@ -1476,9 +1560,20 @@ public nonisolated struct Dqlite_StatementResponse: Sendable {
 
   public var tailOffset: UInt64 = 0
 
+  public var end: Dqlite_StatementEnd {
+    get {_end ?? Dqlite_StatementEnd()}
+    set {_end = newValue}
+  }
+  /// Returns true if `end` has been explicitly set.
+  public var hasEnd: Bool {self._end != nil}
+  /// Clears the value of `end`. Subsequent reads from it will return its default value.
+  public mutating func clearEnd() {self._end = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _end: Dqlite_StatementEnd? = nil
 }
 
 public nonisolated struct Dqlite_ResultResponse: Sendable {
@@ -1604,7 +1699,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -3059,81 +3154,137 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0\u{3}is_overload\0")
 
+  fileprivate class _StorageClass {
+    var _code: UInt64 = 0
+    var _message: String = String()
+    var _outcome: Dqlite_WriteOutcome = .unspecified
+    var _leaderAddress: String = String()
+    var _awaitedWriteLock: Bool = false
+    var _unknownRequest: Bool = false
+    var _failedStatement: UInt64 = 0
+    var _isSafeToLog: Bool = false
+    var _end: Dqlite_StatementEnd? = nil
+    var _awaitsDefinition: Bool = false
+    var _isOverload: Bool = false
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _code = source._code
+      _message = source._message
+      _outcome = source._outcome
+      _leaderAddress = source._leaderAddress
+      _awaitedWriteLock = source._awaitedWriteLock
+      _unknownRequest = source._unknownRequest
+      _failedStatement = source._failedStatement
+      _isSafeToLog = source._isSafeToLog
+      _end = source._end
+      _awaitsDefinition = source._awaitsDefinition
+      _isOverload = source._isOverload
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.code) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.message) }()
-      case 3: try { try decoder.decodeSingularEnumField(value: &self.outcome) }()
-      case 4: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
-      case 5: try { try decoder.decodeSingularBoolField(value: &self.awaitedWriteLock) }()
-      case 6: try { try decoder.decodeSingularBoolField(value: &self.unknownRequest) }()
-      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.failedStatement) }()
-      case 8: try { try decoder.decodeSingularBoolField(value: &self.isSafeToLog) }()
-      case 9: try { try decoder.decodeSingularMessageField(value: &self._end) }()
-      case 10: try { try decoder.decodeSingularBoolField(value: &self.awaitsDefinition) }()
-      case 11: try { try decoder.decodeSingularBoolField(value: &self.isOverload) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._code) }()
+        case 2: try { try decoder.decodeSingularStringField(value: &_storage._message) }()
+        case 3: try { try decoder.decodeSingularEnumField(value: &_storage._outcome) }()
+        case 4: try { try decoder.decodeSingularStringField(value: &_storage._leaderAddress) }()
+        case 5: try { try decoder.decodeSingularBoolField(value: &_storage._awaitedWriteLock) }()
+        case 6: try { try decoder.decodeSingularBoolField(value: &_storage._unknownRequest) }()
+        case 7: try { try decoder.decodeSingularUInt64Field(value: &_storage._failedStatement) }()
+        case 8: try { try decoder.decodeSingularBoolField(value: &_storage._isSafeToLog) }()
+        case 9: try { try decoder.decodeSingularMessageField(value: &_storage._end) }()
+        case 10: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsDefinition) }()
+        case 11: try { try decoder.decodeSingularBoolField(value: &_storage._isOverload) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.code != 0 {
-      try visitor.visitSingularUInt64Field(value: self.code, fieldNumber: 1)
-    }
-    if !self.message.isEmpty {
-      try visitor.visitSingularStringField(value: self.message, fieldNumber: 2)
-    }
-    if self.outcome != .unspecified {
-      try visitor.visitSingularEnumField(value: self.outcome, fieldNumber: 3)
-    }
-    if !self.leaderAddress.isEmpty {
-      try visitor.visitSingularStringField(value: self.leaderAddress, fieldNumber: 4)
-    }
-    if self.awaitedWriteLock != false {
-      try visitor.visitSingularBoolField(value: self.awaitedWriteLock, fieldNumber: 5)
-    }
-    if self.unknownRequest != false {
-      try visitor.visitSingularBoolField(value: self.unknownRequest, fieldNumber: 6)
-    }
-    if self.failedStatement != 0 {
-      try visitor.visitSingularUInt64Field(value: self.failedStatement, fieldNumber: 7)
-    }
-    if self.isSafeToLog != false {
-      try visitor.visitSingularBoolField(value: self.isSafeToLog, fieldNumber: 8)
-    }
-    try { if let v = self._end {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
-    } }()
-    if self.awaitsDefinition != false {
-      try visitor.visitSingularBoolField(value: self.awaitsDefinition, fieldNumber: 10)
-    }
-    if self.isOverload != false {
-      try visitor.visitSingularBoolField(value: self.isOverload, fieldNumber: 11)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._code != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._code, fieldNumber: 1)
+      }
+      if !_storage._message.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._message, fieldNumber: 2)
+      }
+      if _storage._outcome != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._outcome, fieldNumber: 3)
+      }
+      if !_storage._leaderAddress.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._leaderAddress, fieldNumber: 4)
+      }
+      if _storage._awaitedWriteLock != false {
+        try visitor.visitSingularBoolField(value: _storage._awaitedWriteLock, fieldNumber: 5)
+      }
+      if _storage._unknownRequest != false {
+        try visitor.visitSingularBoolField(value: _storage._unknownRequest, fieldNumber: 6)
+      }
+      if _storage._failedStatement != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._failedStatement, fieldNumber: 7)
+      }
+      if _storage._isSafeToLog != false {
+        try visitor.visitSingularBoolField(value: _storage._isSafeToLog, fieldNumber: 8)
+      }
+      try { if let v = _storage._end {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+      } }()
+      if _storage._awaitsDefinition != false {
+        try visitor.visitSingularBoolField(value: _storage._awaitsDefinition, fieldNumber: 10)
+      }
+      if _storage._isOverload != false {
+        try visitor.visitSingularBoolField(value: _storage._isOverload, fieldNumber: 11)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_FailureResponse, rhs: Dqlite_FailureResponse) -> Bool {
-    if lhs.code != rhs.code {return false}
-    if lhs.message != rhs.message {return false}
-    if lhs.outcome != rhs.outcome {return false}
-    if lhs.leaderAddress != rhs.leaderAddress {return false}
-    if lhs.awaitedWriteLock != rhs.awaitedWriteLock {return false}
-    if lhs.unknownRequest != rhs.unknownRequest {return false}
-    if lhs.failedStatement != rhs.failedStatement {return false}
-    if lhs.isSafeToLog != rhs.isSafeToLog {return false}
-    if lhs._end != rhs._end {return false}
-    if lhs.awaitsDefinition != rhs.awaitsDefinition {return false}
-    if lhs.isOverload != rhs.isOverload {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._code != rhs_storage._code {return false}
+        if _storage._message != rhs_storage._message {return false}
+        if _storage._outcome != rhs_storage._outcome {return false}
+        if _storage._leaderAddress != rhs_storage._leaderAddress {return false}
+        if _storage._awaitedWriteLock != rhs_storage._awaitedWriteLock {return false}
+        if _storage._unknownRequest != rhs_storage._unknownRequest {return false}
+        if _storage._failedStatement != rhs_storage._failedStatement {return false}
+        if _storage._isSafeToLog != rhs_storage._isSafeToLog {return false}
+        if _storage._end != rhs_storage._end {return false}
+        if _storage._awaitsDefinition != rhs_storage._awaitsDefinition {return false}
+        if _storage._isOverload != rhs_storage._isOverload {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3141,7 +3292,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatementEnd"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}in_transaction\0\u{3}has_committed\0\u{3}changes_rows\0\u{3}last_insert_rowid\0\u{3}rows_affected\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}in_transaction\0\u{3}has_committed\0\u{3}changes_rows\0\u{3}last_insert_rowid\0\u{3}rows_affected\0\u{1}session\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3154,12 +3305,17 @@ nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularBoolField(value: &self.changesRows) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.lastInsertRowid) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.rowsAffected) }()
+      case 6: try { try decoder.decodeSingularMessageField(value: &self._session) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.inTransaction != false {
       try visitor.visitSingularBoolField(value: self.inTransaction, fieldNumber: 1)
     }
@@ -3175,6 +3331,9 @@ nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf.
     if self.rowsAffected != 0 {
       try visitor.visitSingularUInt64Field(value: self.rowsAffected, fieldNumber: 5)
     }
+    try { if let v = self._session {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3184,6 +3343,86 @@ nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.changesRows != rhs.changesRows {return false}
     if lhs.lastInsertRowid != rhs.lastInsertRowid {return false}
     if lhs.rowsAffected != rhs.rowsAffected {return false}
+    if lhs._session != rhs._session {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_SessionState: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SessionState"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}last_insert_rowid\0\u{1}changes\0\u{3}total_changes\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self.lastInsertRowid) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self.changes) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.totalChanges) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 1)
+    }
+    if self.lastInsertRowid != 0 {
+      try visitor.visitSingularInt64Field(value: self.lastInsertRowid, fieldNumber: 2)
+    }
+    if self.changes != 0 {
+      try visitor.visitSingularInt64Field(value: self.changes, fieldNumber: 3)
+    }
+    if self.totalChanges != 0 {
+      try visitor.visitSingularInt64Field(value: self.totalChanges, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_SessionState, rhs: Dqlite_SessionState) -> Bool {
+    if lhs.version != rhs.version {return false}
+    if lhs.lastInsertRowid != rhs.lastInsertRowid {return false}
+    if lhs.changes != rhs.changes {return false}
+    if lhs.totalChanges != rhs.totalChanges {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ResumeSessionRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ResumeSessionRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}state\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._state) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._state {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ResumeSessionRequest, rhs: Dqlite_ResumeSessionRequest) -> Bool {
+    if lhs._state != rhs._state {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4492,7 +4731,7 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatementResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}statement_id\0\u{3}parameter_count\0\u{3}tail_offset\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}statement_id\0\u{3}parameter_count\0\u{3}tail_offset\0\u{1}end\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4504,12 +4743,17 @@ nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProt
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.statementID) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.parameterCount) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.tailOffset) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._end) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.databaseID != 0 {
       try visitor.visitSingularUInt32Field(value: self.databaseID, fieldNumber: 1)
     }
@@ -4522,6 +4766,9 @@ nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProt
     if self.tailOffset != 0 {
       try visitor.visitSingularUInt64Field(value: self.tailOffset, fieldNumber: 4)
     }
+    try { if let v = self._end {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4530,6 +4777,7 @@ nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProt
     if lhs.statementID != rhs.statementID {return false}
     if lhs.parameterCount != rhs.parameterCount {return false}
     if lhs.tailOffset != rhs.tailOffset {return false}
+    if lhs._end != rhs._end {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -174,6 +174,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._wantsDigest = newValue}
   }
 
+  public var wantsSessionState: Bool {
+    get {_storage._wantsSessionState}
+    set {_uniqueStorage()._wantsSessionState = newValue}
+  }
+
   public var body: OneOf_Body? {
     get {return _storage._body}
     set {_uniqueStorage()._body = newValue}
@@ -499,6 +504,14 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .replay(newValue)}
   }
 
+  public var resumeSession: Dqlite_ResumeSessionRequest {
+    get {
+      if case .resumeSession(let v)? = _storage._body {return v}
+      return Dqlite_ResumeSessionRequest()
+    }
+    set {_uniqueStorage()._body = .resumeSession(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -542,6 +555,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case listCosts(Dqlite_ListCostsRequest)
     case beginTurn(Dqlite_BeginTurnRequest)
     case replay(Dqlite_ReplayRequest)
+    case resumeSession(Dqlite_ResumeSessionRequest)
 
   }
 
@@ -898,7 +912,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{4}m\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{4}l\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{c}U\u{4}\u{17}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -922,6 +936,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _acceptsEarlyResponse: Bool = false
     var _wantsEnd: Bool = false
     var _wantsDigest: Bool = false
+    var _wantsSessionState: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -954,6 +969,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _acceptsEarlyResponse = source._acceptsEarlyResponse
       _wantsEnd = source._wantsEnd
       _wantsDigest = source._wantsDigest
+      _wantsSessionState = source._wantsSessionState
       _body = source._body
     }
   }
@@ -1506,6 +1522,19 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .replay(v)
           }
         }()
+        case 316: try {
+          var v: Dqlite_ResumeSessionRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .resumeSession(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .resumeSession(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1514,6 +1543,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 1005: try { try decoder.decodeSingularBoolField(value: &_storage._acceptsEarlyResponse) }()
         case 1006: try { try decoder.decodeSingularBoolField(value: &_storage._wantsEnd) }()
         case 1007: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDigest) }()
+        case 1008: try { try decoder.decodeSingularBoolField(value: &_storage._wantsSessionState) }()
         default: break
         }
       }
@@ -1732,6 +1762,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .replay(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 315)
       }()
+      case .resumeSession?: try {
+        guard case .resumeSession(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 316)
+      }()
       default: break
       }
       if _storage._sendsHeartbeats != false {
@@ -1757,6 +1791,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       }
       if _storage._wantsDigest != false {
         try visitor.visitSingularBoolField(value: _storage._wantsDigest, fieldNumber: 1007)
+      }
+      if _storage._wantsSessionState != false {
+        try visitor.visitSingularBoolField(value: _storage._wantsSessionState, fieldNumber: 1008)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -1788,6 +1825,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._acceptsEarlyResponse != rhs_storage._acceptsEarlyResponse {return false}
         if _storage._wantsEnd != rhs_storage._wantsEnd {return false}
         if _storage._wantsDigest != rhs_storage._wantsDigest {return false}
+        if _storage._wantsSessionState != rhs_storage._wantsSessionState {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

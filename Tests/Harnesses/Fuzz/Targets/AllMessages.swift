@@ -143,4 +143,6 @@ public let allMessages: [any WireMessage.Type] = [
     ListCostsResponse.self,
     CostAccount.self,
     StatementCosts.self,
+    SessionState.self,
+    ResumeSessionRequest.self,
 ]
