@@ -22,6 +22,7 @@ type cluster struct {
 	source          string
 	isC, isPostgres bool
 	nodes           []*exec.Cmd
+	addresses       []string
 	// The file with the standard error of all nodes.
 	log *os.File
 }
@@ -37,6 +38,7 @@ func (c *cluster) start(ctx context.Context, folder string) (err error) {
 		if err != nil {
 			return err
 		}
+		c.addresses = append(c.addresses, address)
 		members = append(members, client.NodeInfo{ID: uint64(id), Address: address, Role: client.Voter})
 	}
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second)

@@ -21,7 +21,6 @@ import (
 type copies struct {
 	cluster
 	store     client.NodeStore
-	addresses []string
 	commands  [3]io.Writer
 	responses [3]*bufio.Reader
 	// Further settings for all nodes.

@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -18,11 +20,12 @@ type versus struct {
 	ctx    context.Context
 	ours   copies
 	theirs postgres
+	folder string
 	length time.Duration
 	err    error
 }
 
-var versusNames = []string{"closures", "batches", "go", "inserts", "uuids", "selects", "tables", "distant"}
+var versusNames = []string{"closures", "batches", "c", "go", "inserts", "uuids", "selects", "tables", "distant"}
 
 func isSelected(name string) bool {
 	return *only == "" || strings.Contains(","+*only+",", ","+name+",")
@@ -53,7 +56,8 @@ func compareWithPostgres(ctx context.Context, copy, folder string) error {
 }
 
 func withBoth(ctx context.Context, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
-	v, folder := &versus{ctx: ctx, length: time.Duration(*seconds * 1e9)}, filepath.Join(parent, roundTrip.String())
+	folder := filepath.Join(parent, roundTrip.String())
+	v := &versus{ctx: ctx, folder: folder, length: time.Duration(*seconds * 1e9)}
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		return err
 	}
@@ -84,6 +88,9 @@ func (v *versus) nearby() {
 	}
 	if isSelected("batches") {
 		v.inSwift("Batch from a follower / pgbench", "batch", 0)
+	}
+	if isSelected("c") {
+		v.inC()
 	}
 	if isSelected("tables") {
 		v.compareSchemas()
@@ -131,6 +138,25 @@ func (v *versus) compareSchemas() {
 func (v *versus) inSwift(title, work string, leader int) {
 	v.do(func() error { return v.ours.makeLeader(v.ctx, leader) })
 	v.compare(title, 16, v.swiftSide(work, 16), func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+}
+
+// inC uses a cluster of its own, whose nodes have the default settings.
+func (v *versus) inC() {
+	nodes := &cluster{name: "defaults", program: os.Args[1]}
+	defer nodes.stop()
+	v.do(func() error { return nodes.start(v.ctx, v.folder) })
+	v.execute(*nodes, paymentTables)
+	v.compare("`dqlite_client_write` in C / pgbench", 16, func() (float64, error) {
+		arguments := []string{strings.Join(nodes.addresses, ","), nodes.source, "16", fmt.Sprint(v.length.Seconds())}
+		command := exec.CommandContext(v.ctx, *cProgram, arguments...)
+		command.Stderr = os.Stderr
+		output, err := command.Output()
+		if err != nil {
+			return 0, nodes.explain(err)
+		}
+		return strconv.ParseFloat(strings.TrimSpace(string(output)), 64)
+	}, func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+	v.use(*nodes, checkBalances)
 }
 
 func (v *versus) onAll(title string) {
