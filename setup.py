@@ -31,7 +31,8 @@ def flags(kind: str, package: str, default: str = "") -> list[str]:
 
 def extension() -> Extension:
     schemas = Path("schema/Generated/client-files.txt").read_text().split()
-    sources = [*Path("Python").glob("*.c"), *CLIENT.glob("*.c"), *(PROTOCOL / f"{Path(s).stem}.pb-c.c" for s in schemas)]
+    messages = [PROTOCOL / f"{Path(schema).stem}.pb-c.c" for schema in schemas]
+    sources = [*Path("Python").glob("*.c"), *CLIENT.glob("*.c"), *messages]
     compiling = ["-std=gnu11", "-pthread", "-fvisibility=hidden", *flags("--cflags", "libprotobuf-c")]
     linking = ["-pthread", *([ARCHIVE] if ARCHIVE else flags("--libs", "libprotobuf-c", "-lprotobuf-c"))]
     if HAS_TLS:

@@ -17,7 +17,8 @@ static bool refuse(Client *self, const char *message) {
 }
 
 bool client_check(Client *self) {
-    if (self->is_abandoned) return refuse(self, "another thread was using the connection during fork(); open a new one");
+    if (self->is_abandoned)
+        return refuse(self, "another thread was using the connection during fork(); open a new one");
     if (!self->client) return refuse(self, "the connection is closed");
     return !self->is_busy || refuse(self, "a signal handler or a finalizer cannot use a connection during its call");
 }
@@ -251,7 +252,8 @@ static PyType_Slot client_slots[] = {
 static PyType_Spec client_spec = {"dqlite._library.Client", sizeof(Client), 0, Py_TPFLAGS_DEFAULT, client_slots};
 
 static PyMethodDef functions[] = {{"scan", scan, METH_VARARGS, NULL}, {NULL, NULL, 0, NULL}};
-static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "dqlite._library", .m_size = -1, .m_methods = functions};
+static PyModuleDef definition = {
+    PyModuleDef_HEAD_INIT, .m_name = "dqlite._library", .m_size = -1, .m_methods = functions};
 
 PyMODINIT_FUNC PyInit__library(void) {
     PyObject *module = PyModule_Create(&definition);

@@ -4,7 +4,7 @@ import os
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Sequence
-from types import TracebackType
+from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar
 
 from . import _errors, _library
@@ -18,8 +18,8 @@ Path = str | os.PathLike[str]
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 _LONGEST_MS = 2**31 - 1
-# A state of a transaction in dqlite-client.h.
-_LOST = 2
+# The states of a transaction in dqlite-client.h.
+_OPEN, _LOST = 1, 2
 # SQLite rejects or ignores these in a transaction. That includes PRAGMA foreign_keys.
 _NEVER_BEGIN = frozenset(["BEGIN", "PRAGMA", "VACUUM"])
 
@@ -49,6 +49,8 @@ class Connection:
         cached_statements: int = 128, tls_certificate: Path | None = None, tls_key: Path | None = None,
         tls_ca: Path | None = None, tls_server_name: str | None = None,
     ) -> None:
+        if cached_statements < 0:
+            raise ValueError(f"cached_statements is {cached_statements}, but must not be negative")
         self.row_factory: RowFactory | None = None
         self._lock = threading.RLock()
         # The idle statements, with the least recently used one first. A cursor takes out the one that it runs.
@@ -57,8 +59,9 @@ class Connection:
         self._transaction: Transaction | None = None
         # An object that stands for the current run of a function in write() or read().
         self._run: object = None
-        # The last error of a statement in such a function.
-        self._last_error: _errors.Error | None = None
+        # Errors whose calls may have left changes in the open transaction, and that no commit can have followed. A
+        # strong reference would form a cycle with the traceback, and keep a dropped connection open.
+        self._open_errors: list[weakref.ref[_errors.Error]] = []
         self._is_closed = self._is_interrupted = False
         addresses = addresses if isinstance(addresses, str) else ",".join(addresses)
         # The timeout of the call ends the wait for the write lock.
@@ -93,11 +96,11 @@ class Connection:
 
     @isolation_level.setter
     def isolation_level(self, level: str | None) -> None:
-        if level is None:
-            self.commit()
-        elif (level := level.upper()) not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+        if level is not None and (level := str.upper(level)) not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
             raise ValueError(f"isolation_level is {level!r}, but must be None, '', DEFERRED, IMMEDIATE, or EXCLUSIVE")
         self._isolation_level = level
+        if level is None:
+            self.commit()
 
     @property
     def autocommit(self) -> bool | Literal[-1]:
@@ -135,6 +138,7 @@ class Connection:
         """Commits the transaction, if there is one. After an error, it remains, so commit again or roll back."""
         with self._lock:
             self._check_outside_of_function("commit")
+            self._open_errors.clear()
             if self._client.transaction_state():
                 self._client.commit()
 
@@ -146,6 +150,7 @@ class Connection:
                 if self._transaction:
                     self._transaction.is_rolled_back = True
                 self._client.rollback()
+                self._note_rollback()
 
     def __enter__(self) -> Self:
         self._check_open()
@@ -202,9 +207,11 @@ class Connection:
         def run() -> bool:
             results.clear()
             failures.clear()
-            self._run = object()
+            self._run, self._open_errors = object(), []
+            if not outer_run:
+                self._transaction = None
             try:
-                results.append(function(self))
+                results.append(_check_result(function(self)))
             except Exception as failure:
                 # A signal handler has raised this, for example to enforce a time limit.
                 if self._client.was_signaled():
@@ -214,21 +221,24 @@ class Connection:
 
         with self._lock:
             self._check_open()
-            outer_run = self._run
+            outer_run, outer_errors = self._run, self._open_errors
             try:
                 self._client.transact(run, writes)
                 if failures:
-                    if self._last_error:
-                        # The rollback has undone whatever the statement had left.
-                        self._last_error.outcome = "not committed"
+                    self._note_rollback()
                     raise failures[0]
             finally:
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
-                self._run, self._last_error = outer_run, None
+                self._run, self._open_errors = outer_run, outer_errors
                 if self._is_closed:
                     self.close()
         return results[0]
+
+    def _note_rollback(self) -> None:
+        while self._open_errors:
+            if error := self._open_errors.pop()():
+                error.outcome = "not committed"
 
     def _check_open(self) -> None:
         if self._is_closed:
@@ -248,6 +258,8 @@ class Connection:
 
     def _begin_for(self, verb: str, only_reads: bool = False) -> Transaction | None:
         """Begins a transaction if a statement with this first word needs one, and returns the open transaction."""
+        if self._open_errors and not self._run:
+            self._open_errors.clear()
         if not self._client.transaction_state():
             self._transaction = None
             if self._autocommit is False:
@@ -260,13 +272,18 @@ class Connection:
         transaction.has_written |= not only_reads and verb not in ("SAVEPOINT", "RELEASE", "PRAGMA")
         return transaction
 
-    def _note(self, error: _errors.Error) -> None:
-        """Takes note of the error of a statement."""
-        if self._run:
-            self._last_error = error
-        elif isinstance(error, _errors.IntegrityError) and self._autocommit is not False and self._has_lost_transaction():
+    def _note(self, error: _errors.Error, may_commit: bool) -> None:
+        """Takes note of the error of a call. With `may_commit`, its SQL could have ended the transaction."""
+        if self._run or (not may_commit and self._has_open_transaction()):
+            if error.outcome == "unknown":
+                self._open_errors = [*(other for other in self._open_errors if other()), weakref.ref(error)]
+        elif isinstance(error, _errors.IntegrityError) and self._autocommit is not False:
             # The SQL has asked for this with OR ROLLBACK, so the program may go on, as in sqlite3.
-            self.rollback()
+            if self._has_lost_transaction():
+                self.rollback()
+
+    def _has_open_transaction(self) -> bool:
+        return not self._is_closed and self._client.transaction_state() == _OPEN
 
     def _has_lost_transaction(self) -> bool:
         return self._client.transaction_state() == _LOST
@@ -277,6 +294,14 @@ class Connection:
         else:
             self._client.abandon()
             self._lock, self._run = threading.RLock(), None
+
+
+def _check_result(result: T) -> T:
+    """Refuses a function whose body would run only after the commit. A generator expression is an ordinary result."""
+    if isinstance(result, CoroutineType) or (isinstance(result, GeneratorType) and result.__name__ != "<genexpr>"):
+        result.close()
+        raise ProgrammingError("a function in write() or read() cannot be asynchronous, or a generator")
+    return result
 
 
 _connections = weakref.WeakSet[Connection]()

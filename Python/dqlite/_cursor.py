@@ -4,16 +4,26 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Self
 
-from ._errors import Error, OperationalError, ProgrammingError
+from ._errors import Error, OperationalError, Outcome, ProgrammingError
 from ._statement import CHANGING_VERBS, Parameters, Statement, first_word
 
 if TYPE_CHECKING:
     from ._connection import Connection
 
 RowFactory = Callable[["Cursor", tuple[Any, ...]], object]
+
+
+def _widen(error: Error, outcome: Outcome) -> Error:
+    """Lets the outcome of an error cover what its call has done before the failing step."""
+    error.outcome, error.is_temporary, error.is_overload = outcome, False, False
+    return error
+
+
+def _invalid_text(cause: UnicodeDecodeError, outcome: Outcome) -> Error:
+    return _widen(OperationalError(f"a TEXT value is not UTF-8 ({cause}); select it with CAST(... AS BLOB)"), outcome)
 
 
 class Transaction:
@@ -66,6 +76,8 @@ class Cursor:
         connection = self.connection
         with connection._lock:
             if not (statement := self._prepare(sql)):
+                if not isinstance(parameters, Mapping) and len(parameters):
+                    raise ProgrammingError("the SQL has no statement, and so no parameters")
                 return self
             try:
                 self._rows, has_more, changes, self.lastrowid = self._start(statement, parameters)
@@ -81,21 +93,26 @@ class Cursor:
         return self
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
-        """Runs an INSERT, UPDATE, DELETE, or REPLACE for each item. After an error, the earlier ones keep their effect."""
+        """Runs an INSERT, UPDATE, DELETE, or REPLACE for each item. After an error, earlier items keep their effect."""
         connection = self.connection
         with connection._lock:
             statement = self._prepare(sql)
             if not statement or statement.verb not in CHANGING_VERBS:
                 raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
-            total, has_committed = 0, False
+            total, has_run, has_committed = 0, False, False
             try:
+                items = iter(parameters)
                 connection._begin_for(statement.verb)
-                for item in parameters:
+                for item in items:
                     total += self._start(statement, item)[2]
+                    has_run = True
                     has_committed |= not self._transaction
             except Error as error:
                 if has_committed:
-                    error.outcome, error.is_temporary, error.is_overload = "committed", False, False
+                    _widen(error, "committed")
+                elif has_run and connection._has_open_transaction():
+                    _widen(error, "unknown")
+                    connection._note(error, may_commit=False)
                 raise
             finally:
                 connection._put_back(statement)
@@ -107,15 +124,23 @@ class Cursor:
         connection = self.connection
         with connection._lock:
             self._clear()
-            if not isinstance(connection.autocommit, bool) and not connection._run:
+            has_statements = bool(first_word(script))
+            commits = not isinstance(connection.autocommit, bool) and not connection._run and connection.in_transaction
+            if commits:
                 connection.commit()
-            connection._begin_for("")
             try:
-                if first_word(script):
+                connection._begin_for("")
+                if has_statements:
                     connection._client.run_script(script)
             except Error as error:
-                connection._note(error)
+                if commits:
+                    _widen(error, "committed")
+                connection._note(error, may_commit=True)
                 raise
+            finally:
+                # The script may have begun a transaction, and written in it.
+                if connection._has_open_transaction():
+                    connection._begin_for("")
         return self
 
     def __iter__(self) -> Self:
@@ -168,7 +193,7 @@ class Cursor:
         try:
             return Statement(connection._client, sql) if first_word(sql) else None
         except Error as error:
-            connection._note(error)
+            connection._note(error, may_commit=False)
             raise
 
     def _start(self, statement: Statement, parameters: Parameters) -> tuple[list[tuple[Any, ...]], bool, int, int]:
@@ -182,16 +207,22 @@ class Cursor:
             # The library ignores an interrupt between two of its calls.
             if connection._is_interrupted:
                 raise OperationalError("interrupted")
-            rows, has_more, changes, rowid = statement.handle.start(values)
-            while has_more and not statement.only_reads:
-                further, has_more, changes, rowid = statement.handle.fetch()
-                rows += further
+            try:
+                rows, has_more, changes, rowid = statement.handle.start(values)
+                while has_more and not statement.only_reads:
+                    further, has_more, changes, rowid = statement.handle.fetch()
+                    rows += further
+            except UnicodeDecodeError as cause:
+                # This lets a write finish.
+                statement.handle.reset()
+                outcome: Outcome = "unknown" if transaction else "committed"
+                raise _invalid_text(cause, "not committed" if statement.only_reads else outcome) from None
             return rows, has_more, changes, rowid
         except BaseException as error:
             with contextlib.suppress(Error):
                 statement.handle.reset()
             if isinstance(error, Error):
-                connection._note(error)
+                connection._note(error, may_commit=statement.verb not in CHANGING_VERBS)
             raise
 
     def _has_rows(self) -> bool:
@@ -208,7 +239,10 @@ class Cursor:
             if not self._rows and (remainder := self._remainder):
                 # After an error, the statement would start again.
                 self._remainder = None
-                self._rows, has_more, _, _ = remainder.statement.handle.fetch()
+                try:
+                    self._rows, has_more, _, _ = remainder.statement.handle.fetch()
+                except UnicodeDecodeError as cause:
+                    raise _invalid_text(cause, "not committed") from None
                 self._rows.reverse()
                 self._remainder = remainder if has_more else None
         return bool(self._rows)

@@ -14,13 +14,33 @@ class Error(Exception):
     """The base of all errors of this module."""
 
     outcome: Outcome = "not committed"
-    """What has become of the write, or of the whole transaction. Repeat it only if this is "not committed"."""
+    """The outcome of the whole call, and in a transaction of all of that. Repeat it only if it is "not committed".
+
+    In a transaction that is still open, "unknown" means that the call may have left changes, which a commit would
+    include. If a rollback comes next, as in `write` or a `with` block, it changes this to "not committed".
+    """
     is_temporary: bool = False
     """True if nothing was committed, and the statement or transaction may succeed if you run it again."""
     is_overload: bool = False
     """True if more writes arrive than the leader can run. Pass the refusal on, and do not repeat the write at once."""
     sqlite_errorcode: int | None = None
     """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
+
+    @property
+    def sqlite_errorname(self) -> str | None:
+        """The name of `sqlite_errorcode`, such as SQLITE_CONSTRAINT_UNIQUE, or "unknown" for a code of the node."""
+        if (code := self.sqlite_errorcode) is None:
+            return None
+        if not 0 < code & 0xFF < len(_SQLITE_NAMES):
+            return "unknown"
+        primary = f"SQLITE_{_SQLITE_NAMES[code & 0xFF]}"
+        if code <= 0xFF:
+            return primary
+        # Python can be built without this module, so nothing else depends on it.
+        import sqlite3
+
+        names = (name for name, value in vars(sqlite3).items() if name.startswith(primary) and value == code)
+        return next(names, "unknown")
 
 
 class InterfaceError(Error):
@@ -63,6 +83,8 @@ class NotSupportedError(DatabaseError):
 _ERROR = 1
 _CLASSES: dict[int, type[Error]] = {2: ProgrammingError, 4: DataError, 12: SessionLostError}
 _OUTCOMES: dict[int, Outcome] = {1: "not committed", 2: "committed", 3: "unknown"}
+_SQLITE_NAMES = """OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND FULL
+    CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS AUTH FORMAT RANGE NOTADB""".split()
 # The primary result codes of SQLite for which sqlite3 does not raise OperationalError.
 _SQLITE_CLASSES: dict[int, type[Error]] = {
     2: InternalError, 11: DatabaseError, 12: InternalError, 18: DataError, 19: IntegrityError, 20: IntegrityError,
@@ -74,6 +96,10 @@ _TERMS = {
     "; use dqlite_client_prepare(), and bind it": "; use execute()",
     "use make install-c TLS=openssl": "install the package without DQLITE_TLS=no",
     "DQLITE_CLIENT_CALL_TIMEOUT_MS": "the call timeout, Connection.timeout",
+    "DQLITE_CLIENT_LIVENESS_TIMEOUT_MS": "the liveness timeout",
+    "; that limit grows from DQLITE_CLIENT_PROBE_TIMEOUT_MS": "",
+    "too old for DQLITE_CLIENT_SESSION": "too old for this package",
+    "a callback cannot": "a function in write() or read() cannot",
     "dqlite_client_": "",
 }
 
