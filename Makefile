@@ -1,7 +1,7 @@
 # Each target installs the packages that it needs, or prints what to install. `make help` shows the text after `##`.
 .PHONY: help demo example service test test-long lint format generate check-schema simulate torture crash-test
 .PHONY: check-api documentation compare-queries fuzz interop benchmark install install-c test-c soak check-platforms
-.PHONY: simulate-programs package test-release
+.PHONY: simulate-programs package test-release test-python
 
 help: ## List these targets
 	@echo "Usage: make TARGET [OPTION=VALUE]..."
@@ -30,8 +30,8 @@ install: ## Install the program dqlite with shell completions (PREFIX=/usr/local
 install-c: ## Install the C client library, without Swift (PREFIX=/usr/local, TLS=openssl)
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
-package: ## Build tarballs and Debian packages of the program and the C client in .build/packages
-	@scripts/install-dependencies sqlite protobuf c-client openssl package
+package: ## Build tarballs and Debian packages of the program and the C client, and a wheel, in .build/packages
+	@scripts/install-dependencies sqlite protobuf c-client openssl package python-package
 	@scripts/package
 
 test: ## Build and run the tests of all features
@@ -46,7 +46,7 @@ test-release: ## Check the packages, sanitizers, planted defects, and older rele
 	@scripts/test-long --release $(or $(MINUTES),50) "$(STAGES)"
 
 lint: ## Check formatting and prose, and run the linters for other languages
-	@scripts/install-dependencies sqlite lint pip
+	@scripts/install-dependencies sqlite lint pip python-package
 	@swift format lint --strict --recursive --parallel $$(scripts/swift-sources)
 	@scripts/lint-prose
 	@scripts/lint-other-languages
@@ -119,6 +119,10 @@ test-c: ## Test the C client library with sanitizers, faulty servers, and failov
 	@scripts/install-dependencies sqlite protobuf python c-dqlite c-client openssl go-dqlite
 	@scripts/test-clients c
 
+test-python: ## Install the Python package in a new virtual environment, and test it against real nodes
+	@scripts/install-dependencies sqlite python-package
+	@scripts/test-python
+
 benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite and PostgreSQL
-	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite postgres
+	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite postgres python-package
 	@scripts/benchmark

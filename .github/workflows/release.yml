@@ -52,5 +52,5 @@ jobs:
       - name: Publish the packages, with their entry of the changelog
         run: |
           awk -v heading="## $GITHUB_REF_NAME" '/^## / { on = index($0, heading) == 1; next } on' CHANGELOG.md >notes.md
-          (cd packages && sha256sum -- *.deb *.tar.gz >SHA256SUMS)
+          (cd packages && sha256sum -- *.deb *.tar.gz *.whl >SHA256SUMS)
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md packages/*

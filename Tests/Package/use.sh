@@ -69,6 +69,16 @@ if dqlite restore --from s3://bucket/prefix --list 2>s3.log || ! grep -q 'name t
     fail "the program has no S3"
 fi
 
+echo "The wheel"
+install_packages python3-venv
+if command -v cc gcc; then fail "the root file system has a compiler"; fi
+python3 -m venv venv
+venv/bin/pip install --quiet --no-index /opt/packages/*.whl
+count='import dqlite, sys
+tls = {"tls_certificate": "tls/node.crt", "tls_key": "tls/node.key", "tls_ca": "tls/ca.crt"}
+print(*dqlite.connect(sys.argv[1], "restored", timeout=120, **tls).execute("SELECT count(*) FROM item").fetchone())'
+[ "$(venv/bin/python -c "$count" "$members")" = 2 ] || fail "the wheel does not find the restored rows"
+
 echo "The client for C"
 install_packages /opt/packages/libdqlite-client_*.deb gcc libc6-dev pkg-config libprotobuf-c-dev libssl-dev
 # shellcheck disable=SC2046 # pkg-config prints words.

@@ -1,0 +1,136 @@
+"""Signals, threads, and fork()."""
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+import dqlite
+from support import ENDLESS, PATIENCE, NodeTest, wait_until
+
+INSERT = "INSERT INTO t VALUES (?)"
+
+
+def count_up(connection):
+    (number,) = connection.execute("SELECT count(*) FROM t").fetchone()
+    connection.execute(INSERT, [number])
+
+
+class Processes(NodeTest):
+    def when_sent(self, text, count, action):
+        """Calls `action` on another thread as soon as the node has got a text `count` more times."""
+        goal = self.sent(text) + count
+        thread = threading.Thread(target=lambda: (wait_until(lambda: self.sent(text) >= goal), action()))
+        thread.start()
+        self.addCleanup(thread.join)
+
+    def fork(self, function):
+        """Returns a function that waits for the child, and checks its success."""
+        if not (child := os.fork()):
+            try:
+                function()
+                os._exit(0)
+            finally:
+                traceback.print_exc()
+                os._exit(1)
+        return lambda: self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def test_a_signal_stops_a_call(self):
+        def raise_error(*_):
+            raise error
+
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, raise_error))
+        connection = self.connect_with_table(cached_statements=0)
+        for error in KeyboardInterrupt(), TimeoutError():
+            for call in [
+                lambda: connection.execute(ENDLESS),
+                lambda: connection.read(lambda c: c.execute(ENDLESS)),
+                lambda: connection.write(lambda c: c.execute(INSERT, [1]).execute(ENDLESS)),
+            ]:
+                self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGINT))
+                with self.assertRaises(type(error)) as caught:
+                    call()
+                self.assertIs(caught.exception, error)
+                self.assertEqual((connection.in_transaction, self.stored()), (False, []))
+        self.connect().execute(INSERT, [1])
+        self.when_sent("BEGIN IMMEDIATE", 1, lambda: os.kill(os.getpid(), signal.SIGINT))
+        self.assertRaises(TimeoutError, connection.write, self.fail)
+        self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchone(), (0,))
+
+    def test_a_handler_that_returns_lets_the_call_continue(self):
+        def release(*_):
+            self.assertRaises(dqlite.ProgrammingError, connection.execute, "SELECT 1")
+            holder.commit()
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, release))
+        holder, connection = self.connect_with_table(), self.connect()
+        holder.execute(INSERT, [0])
+        self.when_sent("BEGIN IMMEDIATE", 1, lambda: os.kill(os.getpid(), signal.SIGUSR1))
+        connection.write(count_up)
+        self.assertEqual(self.stored(), [0, 1])
+
+    def test_another_thread_interrupts_a_write(self):
+        connection = self.connect_with_table()
+        self.when_sent(ENDLESS, 2, connection.interrupt)
+        with self.assertRaisesRegex(dqlite.OperationalError, "interrupted") as caught:
+            connection.write(lambda c: c.execute(INSERT, [1]).execute(ENDLESS))
+        self.assertEqual(caught.exception.outcome, "not committed")
+        connection.write(count_up)
+        self.assertEqual(self.stored(), [0])
+
+    def test_workers_with_threads_inherit_a_connection(self):
+        shared = self.connect_with_table()
+
+        def work():
+            with ThreadPoolExecutor(4) as pool:
+                list(pool.map(lambda c: [c.write(count_up) for _ in range(5)], [shared] * 3 + [self.connect()]))
+
+        children = [self.fork(work) for _ in range(2)]
+        work()
+        for wait in children:
+            wait()
+        self.assertEqual(self.stored(), list(range(60)))
+
+    def test_a_transaction_stays_with_the_parent(self):
+        def in_child():
+            self.assertRaises(dqlite.OperationalError, connection.commit)
+            connection.rollback()
+            self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchone(), (0,))
+            connection.close()
+
+        connection = self.connect_with_table()
+        connection.execute(INSERT, [1])
+        self.fork(in_child)()
+        connection.commit()
+        self.assertEqual(self.stored(), [1])
+
+    def test_a_fork_during_the_call_of_another_thread(self):
+        def in_child():
+            self.assertRaisesRegex(dqlite.ProgrammingError, "open a new one", connection.execute, "SELECT 1")
+            connection.close()
+            self.assertEqual(self.connect().execute("SELECT count(*) FROM t").fetchone(), (0,))
+
+        connection, barrier = self.connect_with_table(), threading.Barrier(2, timeout=PATIENCE)
+        with ThreadPoolExecutor() as pool:
+            write = pool.submit(connection.write, lambda c: (count_up(c), barrier.wait(), barrier.wait()))
+            barrier.wait()
+            self.fork(in_child)()
+            barrier.wait()
+            write.result()
+        self.assertEqual(self.stored(), [0])
+
+    def test_a_program_exits_during_the_call_of_a_daemon_thread(self):
+        program = f"""if True:
+            import atexit, threading
+            atexit.register(lambda: print(first.execute("SELECT 1").fetchall()))
+            import dqlite
+            first, second = (dqlite.connect({self.link.address!r}, "exit", timeout={PATIENCE}) for _ in range(2))
+            threading.Thread(target=second.execute, args=[{ENDLESS!r}], daemon=True).start()
+            input()"""
+        command, goal = [sys.executable, "-c", program], self.sent(ENDLESS) + 2
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            wait_until(lambda: self.sent(ENDLESS) >= goal)
+            self.assertEqual((process.communicate(b"\n", PATIENCE)[0], process.returncode), (b"[(1,)]\n", 0))

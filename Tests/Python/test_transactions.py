@@ -1,0 +1,236 @@
+"""Outcomes, write() and read(), and sessions. A cut link has the effects of a failover."""
+
+import contextlib
+import sqlite3
+
+import dqlite
+from support import ENDLESS, NodeTest
+
+INSERT = "INSERT INTO t VALUES (?)"
+MANY = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, zeroblob(1000) FROM n"
+
+
+class Outcomes(NodeTest):
+    def test_executemany_without_a_transaction(self):
+        connection = self.connect_with_table(isolation_level=None)
+        self.fails(dqlite.IntegrityError, "committed", connection.executemany, INSERT, [[1], [2], [1]])
+        self.fails(dqlite.ProgrammingError, "committed", connection.executemany, INSERT, [[3], [object()]])
+        self.fails(dqlite.IntegrityError, "not committed", connection.executemany, INSERT, [[1], [4]])
+        self.assertEqual(self.stored(), [1, 2, 3])
+
+    def test_executemany_in_a_transaction(self):
+        connection = self.connect_with_table()
+        # A commit would include the first row, so the program must not just repeat the call.
+        error = self.fails(dqlite.IntegrityError, "unknown", connection.executemany, INSERT, [[1], [1]])
+        connection.commit()
+        connection.execute(INSERT, [2])
+        connection.rollback()
+        self.assertEqual(error.outcome, "unknown")
+
+        def in_block():
+            with connection:
+                connection.executemany(INSERT, [[3], [3]])
+
+        self.fails(dqlite.IntegrityError, "not committed", in_block)
+        self.fails(dqlite.IntegrityError, "not committed", connection.write, lambda c: c.executemany(INSERT, [[3]] * 2))
+        self.assertEqual(self.stored(), [1])
+
+    def test_executemany_through_a_failover(self):
+        def rows():
+            yield from ([1], [2])
+            self.link.cut()
+            yield [3]
+
+        connection = self.connect_with_table()
+        error = self.fails(dqlite.OperationalError, "not committed", connection.executemany, INSERT, rows())
+        self.assertTrue(error.is_temporary)
+        self.fails(dqlite.OperationalError, "not committed", connection.commit)
+        connection.rollback()
+        self.assertEqual(self.stored(), [])
+        connection.isolation_level = None
+        self.assertEqual(connection.executemany(INSERT, rows()).rowcount, 3)
+        self.assertEqual(self.stored(), [1, 2, 3])
+
+    def test_executescript_counts_its_commit(self):
+        connection = self.connect_with_table()
+        self.fails(dqlite.OperationalError, "not committed", connection.executescript, "mistake")
+        connection.execute(INSERT, [1])
+        self.fails(dqlite.OperationalError, "committed", connection.executescript, "mistake")
+        self.assertEqual(self.stored(), [1])
+
+    def test_invalid_text_after_a_commit(self):
+        connection = self.connect_with_table(isolation_level=None)
+        sql = f"{INSERT} RETURNING CAST(x'ff' AS TEXT)"
+        self.fails(dqlite.OperationalError, "committed", connection.execute, sql, [1])
+        self.assertEqual(self.stored(), [1])
+
+    def test_timeouts(self):
+        holder, connection = self.connect_with_table(), self.connect()
+        holder.execute(INSERT, [1])
+        connection.execute("SELECT 1")
+        connection.timeout = 0.3
+        self.fails(dqlite.OperationalError, "not committed", connection.write, self.fail)
+        self.fails(dqlite.OperationalError, "not committed", connection.execute, ENDLESS)
+        self.assertFalse(connection.in_transaction)
+
+    def test_bad_arguments(self):
+        for arguments in ("", "shop"), ([], "shop"), ("127.0.0.1", "shop"), (self.link.address, ""):
+            self.fails(dqlite.ProgrammingError, "not committed", dqlite.connect, *arguments)
+        for options in {"timeout": 0}, {"timeout": float("nan")}, {"autocommit": 2}, {"cached_statements": -1}:
+            self.assertRaises(ValueError, self.connect, **options)
+        self.assertRaises(dqlite.ProgrammingError, self.connect, tls_ca="ca.crt")
+        self.assertRaisesRegex(dqlite.OperationalError, "in the setup", self.connect(setup="oh").execute, "SELECT 1")
+        self.fails(dqlite.DataError, "not committed", self.connect().execute, "SELECT ?", [bytes(65 << 20)])
+
+
+class Functions(NodeTest):
+    def test_an_exception_rolls_back_and_arrives_unchanged(self):
+        connection = self.connect_with_table()
+        for error in ValueError(), StopIteration(), KeyboardInterrupt(), SystemExit(), sqlite3.Error(), dqlite.Error():
+            runs = []
+
+            def function(c, error=error, runs=runs):
+                runs.append(c.execute(INSERT, [1]))
+                raise error
+
+            with self.assertRaises(BaseException) as caught:  # noqa: B017
+                connection.write(function)
+            self.assertIs(caught.exception, error)
+            self.assertEqual((len(runs), connection.in_transaction, self.stored()), (1, False, []))
+
+    def test_a_failover_repeats_the_function_whatever_it_makes_of_the_error(self):
+        connection = self.connect_with_table()
+        for number, ending in enumerate(["passes it on", "ignores it", "raises its own", "raises without a statement"]):
+            runs = []
+
+            def function(c, number=number, ending=ending, runs=runs):
+                runs.append(c.execute(INSERT, [number]).rowcount)
+                if len(runs) == 1:
+                    self.link.cut()
+                    with contextlib.suppress(*[dqlite.Error] * (ending != "passes it on")):
+                        if ending != "raises without a statement":
+                            c.execute("SELECT 1")
+                    if ending != "ignores it":
+                        raise ValueError
+                return len(runs)
+
+            self.assertEqual(connection.write(function), 2, ending)
+        self.assertEqual(self.stored(), [0, 1, 2, 3])
+
+    def test_ctrl_c_after_a_failover_is_not_lost(self):
+        def function(c):
+            self.link.cut()
+            with contextlib.suppress(dqlite.Error):
+                c.execute("SELECT 1")
+            raise KeyboardInterrupt
+
+        self.assertRaises(KeyboardInterrupt, self.connect().write, function)
+
+    def test_a_write_after_a_rollback_reads_its_rows(self):
+        connection = self.connect_with_table()
+        connection.execute(INSERT, [1])
+        connection.rollback()
+        self.assertEqual(connection.write(lambda c: c.execute(f"{INSERT} RETURNING x", [2]).fetchall()), [(2,)])
+
+    def test_a_nested_write_is_a_savepoint(self):
+        def outer(c):
+            c.execute(INSERT, [1])
+            self.assertRaises(dqlite.IntegrityError, c.write, lambda c: c.executemany(INSERT, [[2], [1]]))
+            c.write(lambda c: c.execute(INSERT, [3]))
+            return c.read(lambda c: c.execute("SELECT sum(x) FROM t").fetchone())
+
+        self.assertEqual(self.connect_with_table().write(outer), (4,))
+        self.assertEqual(self.stored(), [1, 3])
+
+    def test_a_read_has_one_snapshot_and_no_lock(self):
+        def function(c):
+            before = c.execute("SELECT count(*) FROM t").fetchone()
+            self.connect().write(lambda c: c.execute(INSERT, [1]))
+            self.assertRaises(dqlite.ProgrammingError, c.execute, INSERT, [2])
+            return before, c.execute("SELECT count(*) FROM t").fetchone()
+
+        self.assertEqual(self.connect_with_table().read(function), ((0,), (0,)))
+        self.assertEqual(self.stored(), [1])
+
+    def test_misuse_commits_nothing(self):
+        async def coroutine(c):
+            c.execute(INSERT, [2])
+
+        def generator(c):
+            yield c.execute(INSERT, [2])
+
+        connection = self.connect_with_table()
+        outside = connection.execute("VALUES (1)")
+        for misuse in [
+            dqlite.Connection.commit, dqlite.Connection.rollback, dqlite.Connection.reset_session, coroutine, generator,
+            lambda c: c.execute("COMMIT"), lambda c: c.executescript("SELECT 1; END"), lambda c: outside.fetchone(),
+        ]:
+            with self.subTest(misuse), self.assertRaises(dqlite.ProgrammingError):
+                connection.write(lambda c, misuse=misuse: c.execute(INSERT, [1]) and misuse(c))
+        self.assertRaises(dqlite.ProgrammingError, connection.read(lambda c: c.execute(MANY)).fetchone)
+        connection.execute(INSERT, [1])
+        self.assertRaises(dqlite.ProgrammingError, connection.write, self.fail)
+        connection.rollback()
+        self.assertRaises(dqlite.Error, connection.write, lambda c: c.execute(INSERT, [1]) and c.close())
+        self.assertEqual(self.stored(), [])
+
+
+class Sessions(NodeTest):
+    def test_the_setup_survives_a_failover(self):
+        connection = self.connect_with_table(setup="PRAGMA recursive_triggers = ON", isolation_level=None)
+        connection.execute(INSERT, [1])
+        self.link.cut()
+        row = connection.execute("SELECT *, last_insert_rowid() FROM pragma_recursive_triggers").fetchone()
+        self.assertEqual(row, (1, 1))
+
+    def test_a_later_setting_does_not_vanish_silently(self):
+        connection = self.connect_with_table()
+        connection.execute("PRAGMA foreign_keys = OFF")
+        self.link.cut()
+        for _ in range(2):
+            error = self.fails(dqlite.SessionLostError, "not committed", connection.execute, "DROP TABLE t")
+            self.assertIn("call reset_session()", str(error))
+        connection.reset_session()
+        self.assertEqual(connection.execute("PRAGMA foreign_keys").fetchone(), (1,))
+
+    def test_a_query_never_starts_again_or_shows_undone_rows(self):
+        connection = self.connect_with_table()
+        connection.execute(INSERT, [1])
+        undone = connection.execute("SELECT * FROM t")
+        connection.rollback()
+        self.assertRaises(dqlite.OperationalError, undone.fetchone)
+        for end in connection.rollback, self.link.cut:
+            connection.execute("BEGIN")
+            cursor, numbers = connection.execute(MANY), []
+            end()
+            with self.assertRaises(dqlite.OperationalError):
+                for number, _ in cursor:
+                    numbers.append(number)
+            self.assertEqual(numbers, list(range(1, len(numbers) + 1)))
+        self.assertIsNone(cursor.fetchone())
+
+    def test_dropped_objects_release_what_they_hold(self):
+        self.connect_with_table()
+        connection = dqlite.connect(self.link.address, self.database, timeout=60)
+        self.assertEqual(connection.execute(MANY).fetchone()[0], 1)
+        connection.execute(INSERT, [1])
+        self.assertRaises(dqlite.IntegrityError, connection.execute, INSERT, [1])
+        del connection
+        self.assertEqual(self.stored(), [])
+
+    def test_a_statement_is_prepared_once(self):
+        connection = self.connect(cached_statements=2)
+        for sql in "SELECT 'one'", "SELECT 'two'", "SELECT 'one'", "SELECT 'three'", "SELECT 'one'", "SELECT 'two'":
+            connection.execute(sql)
+        self.assertEqual((self.sent("SELECT 'one'"), self.sent("SELECT 'two'")), (1 + 3, 2 + 2))
+
+    def test_autocommit(self):
+        connection = self.connect_with_table(autocommit=True)
+        connection.execute(INSERT, [1])
+        self.assertFalse(connection.in_transaction)
+        connection.autocommit = False
+        connection.execute("DROP TABLE t")
+        connection.rollback()
+        connection.execute(INSERT, [2])
+        connection.autocommit = True
+        self.assertEqual(self.stored(), [1, 2])
