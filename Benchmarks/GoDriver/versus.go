@@ -25,7 +25,9 @@ type versus struct {
 	err    error
 }
 
-var versusNames = []string{"closures", "batches", "c", "go", "inserts", "uuids", "selects", "tables", "distant"}
+var versusNames = []string{
+	"closures", "batches", "c", "python", "go", "inserts", "uuids", "selects", "tables", "distant",
+}
 
 func isSelected(name string) bool {
 	return *only == "" || strings.Contains(","+*only+",", ","+name+",")
@@ -92,6 +94,9 @@ func (v *versus) nearby() {
 	if isSelected("c") {
 		v.inC()
 	}
+	if isSelected("python") {
+		v.inPython()
+	}
 	if isSelected("tables") {
 		v.compareSchemas()
 	}
@@ -146,17 +151,42 @@ func (v *versus) inC() {
 	defer nodes.stop()
 	v.do(func() error { return nodes.start(v.ctx, v.folder) })
 	v.execute(*nodes, paymentTables)
-	v.compare("`dqlite_client_write` in C / pgbench", 16, func() (float64, error) {
-		arguments := []string{strings.Join(nodes.addresses, ","), nodes.source, "16", fmt.Sprint(v.length.Seconds())}
-		command := exec.CommandContext(v.ctx, *cProgram, arguments...)
+	arguments := []string{strings.Join(nodes.addresses, ","), nodes.source, "16", fmt.Sprint(v.length.Seconds())}
+	v.compare("`dqlite_client_write` in C / pgbench", 16, v.programSide(nodes, *cProgram, arguments...),
+		func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+	v.use(*nodes, checkBalances)
+}
+
+func (v *versus) inPython() {
+	nodes := &cluster{name: "python", program: os.Args[1]}
+	defer nodes.stop()
+	v.do(func() error { return nodes.start(v.ctx, v.folder) })
+	v.use(*nodes, fillItems)
+	v.execute(v.theirs.cluster, []string{
+		"CREATE TABLE item (id BIGINT PRIMARY KEY, name TEXT NOT NULL, price DOUBLE PRECISION)",
+		fmt.Sprintf("INSERT INTO item SELECT i, 'item ' || i, i / 4.0 FROM generate_series(1, %d) i", items),
+		"VACUUM ANALYZE item",
+	})
+	selects := func(c *cluster, driver string, source ...string) side {
+		arguments := []string{"Benchmarks/Python/selects.py", driver, fmt.Sprint(v.length.Seconds()), fmt.Sprint(items)}
+		return v.programSide(c, *python, append(arguments, source...)...)
+	}
+	v.compare("Selects by key in Python / psycopg", 1,
+		selects(nodes, "dqlite", strings.Join(nodes.addresses, ","), nodes.source),
+		selects(&v.theirs.cluster, "postgres", v.theirs.source))
+}
+
+// programSide runs a program that prints its rate.
+func (v *versus) programSide(nodes *cluster, program string, arguments ...string) side {
+	return func() (float64, error) {
+		command := exec.CommandContext(v.ctx, program, arguments...)
 		command.Stderr = os.Stderr
 		output, err := command.Output()
 		if err != nil {
 			return 0, nodes.explain(err)
 		}
 		return strconv.ParseFloat(strings.TrimSpace(string(output)), 64)
-	}, func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
-	v.use(*nodes, checkBalances)
+	}
 }
 
 func (v *versus) onAll(title string) {
