@@ -1,8 +1,10 @@
 #if TLS
     import DqliteClient
+    import DqliteProtocol
     import Foundation
     import NodeProcess
     import Synchronization
+    import TestSupport
     import TestTraits
     import Testing
 
@@ -89,6 +91,27 @@
 
         @Test func nodeWarnsIfItsHostIsGone() async throws {
             try await self.renew("issue new $node ca 10.0.0.1") { #expect($0 && $1.contains("wrong name"), "\($1)") }
+        }
+
+        /// Clients in Kubernetes use another service than the nodes do, and the address of a pod does not last.
+        @Test(
+            arguments: [
+                ("dqlite", nil, ""), ("dqlite-nodes", nil, ""), ("dqlite", "dqlite", ""),
+                ("dqlite", "other", "but not for other;"), ("10.0.0.9", nil, "but not for dqlite-nodes;"),
+            ] as [(String, String?, String)])
+        func podNeedsAnyNameInItsCertificate(host: String, serverName: String?, warning: String) throws {
+            try withTemporaryDirectory { path in
+                var configuration = DqliteNodeConfiguration(address: .hostname("10.0.0.1"), dataDirectory: path)
+                configuration.start = .membersNamed([.hostname("dqlite-nodes")], count: 3)
+                configuration.tls = try TestAuthority(in: path).issue("node", hosts: host)
+                configuration.tls?.serverName = serverName
+                let security = try #require(NodeSecurity(configuration))
+                try security.load()
+                var report = NodeReport()
+                security.describe(in: &report)
+                let found = report.securityWarning
+                #expect(warning.isEmpty ? found.isEmpty : found.contains(warning), "\(found)")
+            }
         }
 
         /// BoringSSL does not verify the certificate of a session that a client resumes.

@@ -19,10 +19,11 @@ final class NodeSecurity: Sendable, CustomReflectable {
     private let needsMark: Bool
     /// The host of this node, and those by which it finds its cluster.
     private let hosts: (own: [String], seeds: [String])
-    /// The name that clients expect in the certificate, unless they use a shared one.
+    /// The name that clients expect in the certificate, unless they find the cluster by a name.
     private let ownName: String?
-    /// The names under which clients can find any node, so that the certificate needs only one of them.
-    private let sharedNames: [String]
+    private let hasServerName: Bool
+    /// Whether clients find the cluster by a name that all nodes share. They can use another one than the nodes do.
+    private let isFoundByName: Bool
     /// The hosts of which clients expect one in the certificate, because an earlier certificate had them.
     private let expectedHosts = Mutex<[String]>([])
     private let files = SmallFile.Cache()
@@ -40,13 +41,21 @@ final class NodeSecurity: Sendable, CustomReflectable {
         let address = configuration.advertisedAddress ?? configuration.address
         self.hosts = ([address].compactMap(\.host), configuration.seeds.compactMap(\.host))
         self.ownName = tls.serverName ?? address.host.flatMap { ["0.0.0.0", "::"].contains($0) ? nil : $0 }
+        self.hasServerName = tls.serverName != nil
         if case .membersNamed = configuration.start {
-            self.sharedNames = self.hosts.seeds
+            self.isFoundByName = true
         } else {
             // A node that has an IP address and finds its cluster by name, as in Kubernetes, has no lasting host.
-            let hasNumber = address.host.flatMap(TLSCertificate.addressBytes) != nil
-            self.sharedNames = hasNumber ? self.hosts.seeds.filter { TLSCertificate.addressBytes($0) == nil } : []
+            self.isFoundByName = address.host.map(Self.isName) == false && self.hosts.seeds.contains(where: Self.isName)
         }
+    }
+
+    private static func isName(_ host: String) -> Bool { TLSCertificate.addressBytes(host) == nil }
+
+    /// Returns the names in a certificate by which clients may find the cluster.
+    private func sharedNames(in own: TLSCertificate) -> [String] {
+        guard self.isFoundByName else { return [] }
+        return self.hasServerName ? self.hosts.seeds.filter(own.isValid(forHost:)) : own.hosts.filter(Self.isName)
     }
 
     /// Whether a list says what each client may do.
@@ -94,16 +103,19 @@ final class NodeSecurity: Sendable, CustomReflectable {
     /// Records the hosts under which the current certificate serves clients, unless it lacks the expected ones.
     private func noteHosts() {
         guard let own = self.credentials.current?.own, self.lostHostWarning == nil else { return }
-        let valid = [self.hosts.own, self.hosts.seeds].map { $0.filter(own.isValid(forHost:)) }
+        let hosts: [[String]] = [self.hosts.own, self.hosts.seeds, self.sharedNames(in: own)]
+        let valid = hosts.map { $0.filter(own.isValid(forHost:)) }
         self.expectedHosts.withLock { $0 = valid.first { !$0.isEmpty } ?? [] }
     }
 
     private var hostWarning: String? {
         if let warning = self.lostHostWarning { return warning }
         guard let own = self.credentials.current?.own, let name = self.ownName,
-            !([name] + self.sharedNames).contains(where: own.isValid(forHost:))
+            !own.isValid(forHost: name), self.sharedNames(in: own).isEmpty
         else { return nil }
-        return "the certificate \(own.label) is valid for \(own.hostList), but not for \(name); renew it with this "
+        // The address of a node that is found by name will not last.
+        let host: String = self.isFoundByName && !self.hasServerName ? self.hosts.seeds.first ?? name : name
+        return "the certificate \(own.label) is valid for \(own.hostList), but not for \(host); renew it with this "
             + "host, or set the name that clients expect (--tls-server-name)"
     }
 
