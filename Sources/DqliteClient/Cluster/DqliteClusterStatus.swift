@@ -140,6 +140,9 @@ public struct DqliteClusterStatus: Hashable, Sendable {
 
     /// Returns the member with an address or an ID, or `nil` if there is none.
     public func member(named name: String) -> Member? {
-        self.members.first { $0.address == name } ?? self.members.first { $0.id == UInt64(name) }
+        // A host can have brackets that it does not need, as in the settings of a pod.
+        let address: String? = DqliteAddress(name)?.description
+        return self.members.first { $0.address == name || $0.address == address }
+            ?? self.members.first { $0.id == UInt64(name) }
     }
 }
