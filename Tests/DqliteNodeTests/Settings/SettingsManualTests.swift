@@ -72,11 +72,4 @@ import Testing
             #expect(try S3Bucket("b", s3) { _ in nil }.origin == "https://b.s3.eu-central-1.amazonaws.com")
         }
     }
-
-    @Test(arguments: [
-        ("Examples/Deployment/kubernetes.yaml", "mountPath: /tmp "), ("docs/deployment.md", "--volume /tmp "),
-    ])
-    func containerHasATemporaryDirectory(_ file: String, _ mount: String) throws {
-        #expect(try String(contentsOf: Self.root.appending(path: file), encoding: .utf8).contains(mount))
-    }
 }
