@@ -29,7 +29,7 @@ OTHERS = [
     "SELECT * FROM book WHERE author = ?", "SELECT ?, typeof(?)", "VALUES (1), (2), (3)", "SELECT * FROM spare",
     "SELECT last_insert_rowid(), changes(), total_changes()", "CREATE TABLE spare (x)", "DROP TABLE spare",
     "BEGIN", "BEGIN IMMEDIATE", "COMMIT", "END", "ROLLBACK", "SAVEPOINT s", "RELEASE s", "ROLLBACK TO s",
-    "PRAGMA user_version", "PRAGMA user_version = 3", "PRAGMA table_info(tag)", "mistake", "", " ; -- nothing",
+    "PRAGMA user_version", "PRAGMA user_version = 3", "PRAGMA table_info(tag)", "mistake",
     "SELECT 1; SELECT 2", "SELECT abs(-9223372036854775807 - 1)",
 ]
 SCRIPTS = [
@@ -111,6 +111,10 @@ class LikeSQLite3(NodeTest):
             "'SELECT ?2, ?1', 'ab'", "'SELECT ?', {1}", "'SELECT ?', 1", "'SELECT ?', ()", "'SELECT 1', [1]",
             "'SELECT ?', range(1)", "b'SELECT 1'", "None", r"'SELECT 1\0'", "\"SELECT CAST(x'ff' AS TEXT)\"",
         ])
+
+    def test_sql_without_a_statement(self):
+        # After an error of SQLite, some versions of sqlite3 raise that again for such SQL. So it is not a random call.
+        self.compare(["k.execute('')", "k.execute(' ; -- nothing')", "k.execute('', {'a': 1})", "k.execute('', [1])"])
 
     def test_cursors(self):
         numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) "
