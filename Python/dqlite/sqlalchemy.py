@@ -1,16 +1,21 @@
-"""The dialect for `sqlite+dqlite://` in SQLAlchemy 2, and transactions of the ORM that survive a failover."""
+"""The dialect for `sqlite+dqlite://` in SQLAlchemy 2, and transactions of the ORM that survive a failover.
+
+See docs/sqlalchemy.md.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import time
 import weakref
-from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from typing import Any, Generic, TypeVar, cast, overload
 
-from sqlalchemy import URL, Connection, Engine, exc
+from sqlalchemy import URL, Connection, Engine, event, exc
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 from sqlalchemy.engine.interfaces import ConnectArgsType, IsolationLevel
-from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.orm import InstanceState, Mapper, Session, sessionmaker
 from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
@@ -24,10 +29,18 @@ _OPTIONS: dict[str, Callable[[str], object]] = {
     "timeout": float, "setup": str, "cached_statements": int, "tls_certificate": str, "tls_key": str, "tls_ca": str,
     "tls_server_name": str,
 }
+# An execution option for a transaction that cannot commit a change, and so needs no savepoints.
+_COMMITS_NOTHING = "dqlite_commits_nothing"
+# As in SQLite without a shared cache, READ UNCOMMITTED can be set and read back, but has no effect.
+_levels = weakref.WeakKeyDictionary[dqlite.Connection, IsolationLevel]()
 
 
 def _unwrap(connection: PoolProxiedConnection | dqlite.Connection) -> dqlite.Connection:
     return cast(dqlite.Connection, getattr(connection, "dbapi_connection", connection))
+
+
+def _needs_savepoints(connection: Connection) -> bool:
+    return not connection.get_execution_options().get(_COMMITS_NOTHING)
 
 
 class Dialect(SQLiteDialect):
@@ -46,25 +59,34 @@ class Dialect(SQLiteDialect):
         addresses = list(query.pop("addresses", ()))
         if url.host:
             addresses.insert(0, f"[{url.host}]:{url.port}" if ":" in url.host else f"{url.host}:{url.port}")
-        if not addresses or not url.database or url.username or url.password or (url.host and not url.port):
+        if not addresses or not url.database or url.username or url.password or bool(url.host) != bool(url.port):
             raise exc.ArgumentError(
                 f"the URL is {url}, but must be like sqlite+dqlite:///DATABASE?addresses=HOST:PORT,HOST:PORT")
-        if wrong := [name for name, values in query.items() if name not in _OPTIONS or len(values) > 1]:
-            raise exc.ArgumentError(
-                f"the URL has the unknown or repeated option {wrong[0]}; it takes addresses, {', '.join(_OPTIONS)}")
-        return [addresses, url.database], {name: _OPTIONS[name](value) for name, (value,) in query.items()}
+        options = {}
+        for name, values in query.items():
+            if name not in _OPTIONS:
+                raise exc.ArgumentError(
+                    f"the URL has the unknown option {name}; it takes addresses, {', '.join(_OPTIONS)}")
+            try:
+                (options[name],) = map(_OPTIONS[name], values)
+            except ValueError:
+                raise exc.ArgumentError(
+                    f"{name} in the URL is {' and '.join(values)}, but must be one {_OPTIONS[name].__name__}") from None
+        return [",".join(addresses), url.database], options
 
     def _get_server_version_info(self, connection: Connection) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar_one().split(".")))
 
     def get_isolation_level_values(self, dbapi_connection: Any) -> list[IsolationLevel]:
-        return ["SERIALIZABLE", "AUTOCOMMIT"]
+        return ["READ UNCOMMITTED", "SERIALIZABLE", "AUTOCOMMIT"]
 
     def get_isolation_level(self, dbapi_connection: Any) -> IsolationLevel:
-        return "SERIALIZABLE"
+        return "READ UNCOMMITTED" if _levels.get(_unwrap(dbapi_connection)) == "READ UNCOMMITTED" else "SERIALIZABLE"
 
     def set_isolation_level(self, dbapi_connection: Any, level: IsolationLevel) -> None:
-        _unwrap(dbapi_connection).isolation_level = None if level == "AUTOCOMMIT" else ""
+        connection = _unwrap(dbapi_connection)
+        connection.isolation_level = None if level == "AUTOCOMMIT" else ""
+        _levels[connection] = level
 
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         connection = _unwrap(dbapi_conn)
@@ -81,78 +103,188 @@ class Dialect(SQLiteDialect):
             dbapi_connection.commit()
         finally:
             # SQLite keeps the transaction after a failed COMMIT, but SQLAlchemy takes it for ended.
-            self.do_rollback(dbapi_connection)
+            if not _unwrap(dbapi_connection)._run:
+                self.do_rollback(dbapi_connection)
 
     def do_rollback(self, dbapi_connection: PoolProxiedConnection) -> None:
-        connection = _unwrap(dbapi_connection)
-        connection.rollback()
-        if connection.autocommit is False:
+        super().do_rollback(dbapi_connection)  # type: ignore[no-untyped-call]
+        if (connection := _unwrap(dbapi_connection)).autocommit is False:
             connection.autocommit = dqlite.LEGACY_TRANSACTION_CONTROL
+
+    def do_savepoint(self, connection: Connection, name: str) -> None:
+        if _needs_savepoints(connection):
+            super().do_savepoint(connection, name)  # type: ignore[no-untyped-call]
+
+    def do_release_savepoint(self, connection: Connection, name: str) -> None:
+        if _needs_savepoints(connection):
+            super().do_release_savepoint(connection, name)  # type: ignore[no-untyped-call]
 
     def do_rollback_to_savepoint(self, connection: Connection, name: str) -> None:
         # A lost transaction cannot commit. Another error would only hide the one that has ended it.
-        if not _unwrap(connection.connection)._has_lost_transaction():
-            super().do_rollback_to_savepoint(connection, name)
+        if _needs_savepoints(connection) and not _unwrap(connection.connection)._has_lost_transaction():
+            super().do_rollback_to_savepoint(connection, name)  # type: ignore[no-untyped-call]
 
     def is_disconnect(self, e: Exception, connection: Any, cursor: Any) -> bool:
-        if connection is None or (raw := _unwrap(connection))._run:
-            return False
-        return isinstance(e, dqlite.SessionLostError) or raw._is_closed
+        # After other errors, a connection finds the leader again by itself.
+        is_lost = isinstance(e, dqlite.SessionLostError)
+        if connection is None:
+            return is_lost
+        raw = _unwrap(connection)
+        # A running write() or read() still needs its connection.
+        return not raw._run and (is_lost or raw._is_closed)
 
 
-def write(bind: Engine | sessionmaker[S], function: Callable[[S], T], /) -> T:
-    """Calls `function` with a new Session in `Connection.write`, commits, and returns the function's result.
+@overload
+def write(bind: Engine, function: Callable[[Session], T], /) -> T: ...
+@overload
+def write(bind: sessionmaker[S], function: Callable[[S], T], /) -> T: ...
+def write(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /) -> T:
+    """Takes the write lock, calls `function` with a new Session, commits, and returns the function's result.
 
     If the leader fails before the commit, this calls the function again with another Session, so keep it free of side
     effects, and create its objects inside. Returned objects are detached, and keep the attributes that were loaded.
+    The Session's commit() and rollback() act on a savepoint, and `after_commit` listeners wait for the real commit.
     """
-    return _transact(bind, function, writes=True)
+    return _Transaction(bind, function, writes=True).run()
 
 
-def read(bind: Engine | sessionmaker[S], function: Callable[[S], T], /) -> T:
+@overload
+def read(bind: Engine, function: Callable[[Session], T], /) -> T: ...
+@overload
+def read(bind: sessionmaker[S], function: Callable[[S], T], /) -> T: ...
+def read(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /) -> T:
     """Like `write`, but takes no lock. The function can only query, and sees one snapshot."""
-    return _transact(bind, function, writes=False)
+    return _Transaction(bind, function, writes=False).run()
 
 
-def _transact(bind: Engine | sessionmaker[S], function: Callable[[S], T], writes: bool) -> T:
-    factory = cast("sessionmaker[S]", sessionmaker(bind)) if isinstance(bind, Engine) else bind
-    engine = factory.kw.get("bind") if isinstance(factory, sessionmaker) else None
-    if not isinstance(engine, Engine) or not isinstance(engine.dialect, Dialect) or factory.kw.get("binds"):
-        raise exc.ArgumentError("write() and read() need one Engine for sqlite+dqlite, or a sessionmaker with just that")
-    start = time.monotonic()
+# The objects that the running attempt has created.
+_created = ContextVar[weakref.WeakSet[InstanceState[Any]]]("created")
 
-    def run(_: dqlite.Connection) -> T:
-        # With a savepoint, Session.rollback() has its usual effect, and Session.commit() waits for the real commit.
-        mode = "create_savepoint" if writes else "rollback_only"
-        try:
-            with factory(bind=connection, join_transaction_mode=mode, expire_on_commit=False) as session:
-                result = function(session)
-                session.commit()
-                return result
-        except dqlite.Error as error:
-            own_errors.add(error)
-            raise
-        finally:
-            # SQLAlchemy keeps a savepoint whose release has failed.
-            while savepoint := connection.get_nested_transaction():
-                savepoint.rollback()
 
-    own_errors = weakref.WeakSet[dqlite.Error]()
-    while True:
-        with engine.connect() as connection:
-            connection.begin()
-            raw = _unwrap(connection.connection)
-            # A listener may have run BEGIN.
-            raw.rollback()
+@event.listens_for(Mapper, "init", raw=True)
+def _note_creation(state: InstanceState[Any], args: object, kwargs: object) -> None:
+    if (objects := _created.get(None)) is not None:
+        objects.add(state)
+
+
+class _HeldListeners:
+    """Stands in for the `after_commit` listeners of a Session. It accepts further ones, but calls none."""
+
+    def __init__(self, session: Session) -> None:
+        dispatch: Any = session.dispatch
+        self.session, self.listeners = session, dispatch.after_commit.for_modify(dispatch)
+        dispatch.after_commit = self
+
+    def release(self) -> None:
+        self.listeners(self.session)
+
+    def __call__(self, session: Session) -> None:
+        pass
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.listeners, name)
+
+
+@contextlib.contextmanager
+def _attempt(factory: sessionmaker[Session], connection: Connection) -> Iterator[Session]:
+    """Yields the Session for one call of a function. It shares no object with another call."""
+    session = factory(
+        bind=connection, join_transaction_mode="create_savepoint", expire_on_commit=False, close_resets_only=False)
+    own_objects = weakref.WeakSet[InstanceState[Any]]()
+
+    @event.listens_for(session, "persistent_to_detached", raw=True)
+    @event.listens_for(session, "persistent_to_transient", raw=True)
+    def note_removal(_: Session, state: InstanceState[Any]) -> None:
+        own_objects.add(state)
+
+    @event.listens_for(session, "before_attach", raw=True)
+    def check_object(_: Session, state: InstanceState[Any]) -> None:
+        # After a lost attempt, such an object would look stored, and the next one would not write it.
+        # Session.merge() attaches an empty object, and fills it afterward.
+        if state not in own_objects and (state.expired or not state.dict.keys().isdisjoint(state.manager)):
+            raise exc.InvalidRequestError(
+                f"this {state.class_.__name__} comes from outside the function of write() or read(), which can run "
+                "again; create or load it inside, or use Session.merge()")
+
+    @event.listens_for(session, "after_begin")
+    def check_connection(_: Session, transaction: object, used: Connection) -> None:
+        if used is not connection:
+            raise exc.InvalidRequestError(
+                "the Session of write() or read() cannot use a second connection; remove its other binds")
+
+    token = _created.set(own_objects)
+    try:
+        yield session
+    finally:
+        _created.reset(token)
+        # No SQL runs from here on, so no other error can replace the function's.
+        connection.execution_options(**{_COMMITS_NOTHING: True})
+        session.close()
+        # SQLAlchemy keeps a savepoint whose release has failed.
+        while savepoint := connection.get_nested_transaction():
+            savepoint.close()
+
+
+class _Transaction(Generic[T]):
+    """One call of write() or read()."""
+
+    def __init__(self, bind: Engine | sessionmaker[Session], function: Callable[[Session], T], writes: bool) -> None:
+        self.factory = sessionmaker(bind) if isinstance(bind, Engine) else bind
+        engine = self.factory.kw.get("bind") if isinstance(self.factory, sessionmaker) else None
+        if not isinstance(engine, Engine) or not isinstance(engine.dialect, Dialect):
+            raise exc.ArgumentError("write() and read() need an Engine for sqlite+dqlite, or a sessionmaker with one")
+        self.engine, self.function, self.writes = engine, function, writes
+        self.after_commit: Callable[[], None] = lambda: None
+        self.may_repeat = True
+        # This holds until a connection tells its own.
+        self.timeout = 5.0
+
+    def run(self) -> T:
+        start = time.monotonic()
+        while True:
             try:
-                return raw.write(run) if writes else raw.read(run)
-            except dqlite.Error as error:
-                if error in own_errors:
-                    raise
+                with self.engine.connect() as connection:
+                    result = self.run_on(connection)
+                break
+            except exc.DBAPIError as error:
                 # A session with settings cannot renew itself, but listeners set up a new connection in the same way.
-                if is_lost := isinstance(error, dqlite.SessionLostError):
-                    connection.invalidate(error)
-                if not is_lost or error.outcome != "not committed" or time.monotonic() - start > raw.timeout:
-                    raise exc.DBAPIError.instance(
-                        None, None, error, dqlite.Error, connection_invalidated=is_lost, dialect=engine.dialect
-                    ) from error
+                is_lost = isinstance(error.orig, dqlite.SessionLostError)
+                if not (is_lost and self.may_repeat and time.monotonic() - start < self.timeout):
+                    raise
+        self.after_commit()
+        return result
+
+    def run_on(self, connection: Connection) -> T:
+        raw = _unwrap(connection.connection)
+        self.timeout = raw.timeout
+        root = connection.get_transaction() or connection.begin()
+        # A listener may have run BEGIN.
+        raw.rollback()
+        # Weak, because the traceback of an error refers to this frame.
+        own_errors = weakref.WeakSet[dqlite.Error]()
+
+        def call(_: dqlite.Connection) -> T:
+            connection.execution_options(**{_COMMITS_NOTHING: not self.writes})
+            try:
+                with _attempt(self.factory, connection) as session:
+                    self.after_commit = _HeldListeners(session).release
+                    result = self.function(session)
+                    if session.in_transaction():
+                        session.commit()
+            except dqlite.Error as error:
+                own_errors.add(error)
+                raise
+            if not root.is_active:
+                raise exc.InvalidRequestError(
+                    "the function has tried to end the transaction of its Connection; use that of the Session")
+            return result
+
+        self.may_repeat = False
+        try:
+            return raw.write(call) if self.writes else raw.read(call)
+        except dqlite.Error as error:
+            if error in own_errors:
+                raise
+            self.may_repeat = error.outcome == "not committed"
+            # As for a statement, this wraps the error, calls listeners, and replaces the pool after a lost session.
+            connection._handle_dbapi_exception(error, None, None, None, None)

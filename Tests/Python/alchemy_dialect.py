@@ -1,0 +1,418 @@
+"""Tests of the dialect with one node. Cutting the link to it ends all sessions, as a failover does."""
+
+import contextlib
+import itertools
+import socket
+import threading
+import unittest
+
+from local_nodes import wait_until
+from sqlalchemy import ForeignKey, create_engine, event, exc, inspect, make_url, select, text
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship, sessionmaker
+
+import dqlite
+from dqlite.sqlalchemy import Dialect, read, write
+
+link = None
+numbers = itertools.count()
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Note(Base):
+    __tablename__ = "note"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    body: Mapped[str] = mapped_column(unique=True)
+    parent_id: Mapped[int | None] = mapped_column(ForeignKey("note.id", deferrable=True, initially="DEFERRED"))
+    parent: Mapped["Note | None"] = relationship(remote_side=id)
+
+
+def add(connection, body):
+    connection.execute(text("INSERT INTO note (body) VALUES (:body)"), {"body": body})
+
+
+def commits():
+    return sum(request.count(b"COMMIT") for request in link.requests)
+
+
+def set_pragma(raw, _):
+    raw.execute("PRAGMA foreign_keys = OFF")
+
+
+def pragma(connection):
+    return connection.scalar(text("PRAGMA foreign_keys"))
+
+
+class URLs(unittest.TestCase):
+    def arguments(self, url):
+        return Dialect().create_connect_args(make_url(f"sqlite+dqlite://{url}"))
+
+    def test_a_url_has_addresses_and_options(self):
+        self.assertEqual(self.arguments("[::1]:1/shop?addresses=a:2,b:3&addresses=c:4&timeout=0.5&setup=PRAGMA+x%3D1"),
+                         (["[::1]:1,a:2,b:3,c:4", "shop"], {"timeout": 0.5, "setup": "PRAGMA x=1"}))
+
+    def test_a_wrong_url_is_refused(self):
+        for url, message in [
+            ("/shop", "must be like"), ("a:1", "must be like"), ("a/shop", "must be like"), ("u:p@a:1/shop", "must be"),
+            ("a:1/shop?tls=1", "unknown option tls"), ("a:1/shop?timeout=soon", "is soon, but must be one float"),
+            ("a:1/shop?setup=a&setup=b", "is a and b"),
+        ]:
+            with self.subTest(url), self.assertRaisesRegex(exc.ArgumentError, message):
+                self.arguments(url)
+
+    def test_write_refuses_another_dialect(self):
+        for bind in create_engine("sqlite://"), sessionmaker(), Session():
+            with self.assertRaisesRegex(exc.ArgumentError, "need an Engine"):
+                write(bind, self.fail)
+
+
+class WithNode(unittest.TestCase):
+    def setUp(self):
+        self.url = f"sqlite+dqlite://{link.address}/notes?timeout=60"
+        self.engine, self.other = self.create(), dqlite.connect(link.address, "notes", timeout=60, autocommit=True)
+        self.addCleanup(self.other.close)
+        if next(numbers) == 0:
+            Base.metadata.create_all(self.create())
+        self.other.execute("DELETE FROM note")
+
+    def create(self, listener=None, **options):
+        engine = create_engine(self.url, **options)
+        self.addCleanup(engine.dispose)
+        if listener:
+            event.listen(engine, "connect", listener)
+        return engine
+
+    def expect(self, *bodies):
+        self.assertEqual([body for (body,) in self.other.execute("SELECT body FROM note ORDER BY body")], list(bodies))
+
+
+class Transactions(WithNode):
+    def test_a_read_keeps_its_snapshot_and_takes_no_lock(self):
+        def query(session):
+            before = session.scalars(select(Note.body)).all()
+            self.other.execute("INSERT INTO note (body) VALUES (?)", [str(len(before))])
+            self.assertEqual(session.scalars(select(Note.body)).all(), before)
+
+        with Session(self.engine) as session:
+            query(session)
+        read(self.engine, query)
+        self.expect("0", "1")
+
+    def test_savepoints_and_ddl_roll_back(self):
+        with self.engine.connect() as connection:
+            with connection.begin_nested():
+                connection.execute(text("CREATE TABLE draft (x)"))
+                add(connection, "a")
+            connection.rollback()
+            self.assertFalse(inspect(connection).has_table("draft"))
+            add(connection, "b")
+            with self.assertRaises(exc.IntegrityError), connection.begin_nested():
+                add(connection, "c")
+                add(connection, "b")
+            connection.commit()
+        self.expect("b")
+
+    def test_autocommit_ends_with_its_checkout(self):
+        with self.engine.connect().execution_options(isolation_level="AUTOCOMMIT") as connection:
+            add(connection, "a")
+        with self.engine.connect() as connection:
+            add(connection, "b")
+        self.expect("a")
+
+    def test_a_failed_commit_releases_the_lock(self):
+        with self.engine.connect() as connection:
+            connection.execute(text("INSERT INTO note VALUES (1, 'a', 7)"))
+            with self.assertRaises(exc.IntegrityError) as caught:
+                connection.commit()
+            self.assertEqual(caught.exception.orig.outcome, "not committed")
+            connection.rollback()
+            add(connection, "b")
+            connection.commit()
+        self.expect("b")
+
+    def test_the_timeout_ends_the_wait_for_the_lock(self):
+        with self.engine.connect() as connection:
+            connection.connection.dbapi_connection.timeout = 0.1
+        self.other.execute("BEGIN IMMEDIATE")
+        with self.assertRaises(exc.OperationalError) as caught:
+            write(self.engine, self.fail)
+        self.assertEqual(caught.exception.orig.outcome, "not committed")
+
+    def test_the_usual_listeners_for_sqlite3_work(self):
+        engine = self.create(lambda raw, _: setattr(raw, "isolation_level", None))
+        event.listen(engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
+        with engine.connect() as connection:
+            add(connection, "a")
+        write(engine, lambda session: add(session, "b"))
+        self.expect("b")
+
+
+class Failovers(WithNode):
+    def test_a_pooled_connection_goes_on_with_its_setup(self):
+        engine = self.create(connect_args={"setup": "PRAGMA foreign_keys = OFF"})
+        with engine.begin() as connection:
+            add(connection, "a")
+            raw = connection.connection.dbapi_connection
+        link.cut()
+        with engine.begin() as connection:
+            add(connection, "b")
+            self.assertEqual((pragma(connection), connection.connection.dbapi_connection), (0, raw))
+        self.expect("a", "b")
+
+    def test_a_lost_transaction_fails_until_its_rollback(self):
+        with self.engine.connect() as connection:
+            add(connection, "a")
+            with self.assertRaises(exc.OperationalError) as caught, connection.begin_nested():
+                link.cut()
+                connection.execute(select(Note))
+            self.assertEqual((caught.exception.orig.outcome, caught.exception.connection_invalidated),
+                             ("not committed", False))
+            self.assertRaises(exc.OperationalError, add, connection, "b")
+            self.assertRaises(exc.OperationalError, connection.commit)
+            connection.rollback()
+            add(connection, "c")
+            connection.commit()
+        self.expect("c")
+
+    def test_the_pragma_of_a_listener_is_never_lost(self):
+        engine = self.create(set_pragma)
+        with engine.connect() as first, engine.connect() as second:
+            self.assertEqual((pragma(first), pragma(second)), (0, 0))
+        link.cut()
+        with self.assertRaises(exc.OperationalError) as caught, engine.connect() as connection:
+            pragma(connection)
+        self.assertTrue(caught.exception.connection_invalidated)
+        with engine.connect() as first, engine.connect() as second:
+            self.assertEqual((pragma(first), pragma(second)), (0, 0))
+
+    def test_a_ping_replaces_a_connection_with_a_pragma(self):
+        engine = self.create(set_pragma, pool_pre_ping=True)
+        for _ in range(2):
+            with engine.connect() as connection:
+                self.assertEqual(pragma(connection), 0)
+            link.cut()
+
+    def test_a_closed_connection_is_replaced(self):
+        with self.engine.connect() as connection:
+            connection.connection.dbapi_connection.close()
+            with self.assertRaises(exc.ProgrammingError) as caught:
+                add(connection, "a")
+            self.assertTrue(caught.exception.connection_invalidated)
+
+    def test_write_commits_once_wherever_the_session_ends(self):
+        for listener, step in itertools.product([None, set_pragma], range(6)):
+            with self.subTest(listener=listener, step=step):
+                self.cut_before(step, self.create(listener), foreign_keys=0 if listener else 1)
+
+    def cut_before(self, step, engine, foreign_keys):
+        steps, sessions, committed, factory = itertools.count(), [], [], sessionmaker(engine)
+        event.listen(factory, "after_commit", lambda session: committed.append(session) or self.expect("a", "b"))
+
+        def may_cut(*_):
+            if next(steps) == step:
+                link.cut()
+
+        def function(session):
+            sessions.append(session)
+            may_cut()
+            session.add(note := Note(body="a"))
+            session.commit()
+            may_cut()
+            with session.begin_nested():
+                session.add(Note(body="b", parent=note))
+                may_cut()
+            self.assertEqual(pragma(session), foreign_keys)
+            may_cut()
+            event.listen(session, "after_transaction_end", may_cut, once=True)
+            return note
+
+        self.other.execute("DELETE FROM note")
+        engine.connect().close()
+        may_cut()
+        self.assertEqual(write(factory, function).body, "a")
+        self.expect("a", "b")
+        self.assertEqual((len(set(sessions)), committed), (2 if step else 1, sessions[-1:]))
+
+    def test_write_learns_the_outcome_of_a_lost_commit(self):
+        def function(session):
+            session.add(Note(body="a"))
+            session.commit()
+            link.drops_responses = True
+
+        for listener in None, set_pragma:
+            self.other.execute("DELETE FROM note")
+            thread = threading.Thread(
+                target=lambda n: (wait_until(lambda: commits() > n), link.cut()), args=[commits()])
+            thread.start()
+            write(self.create(listener), function)
+            thread.join()
+            self.expect("a")
+
+    def test_write_does_not_repeat_a_commit_with_an_unknown_outcome(self):
+        def function(session):
+            runs.append(None)
+            raw = session.connection().connection.dbapi_connection
+            session.add(Note(body="a"))
+            session.commit()
+            raw.timeout, link.drops_responses = 0.5, True
+            thread.start()
+
+        def end_the_session():
+            wait_until(lambda: commits() > before)
+            # Unlike cut(), this keeps the client from learning the outcome.
+            for end in list(link.sockets):
+                with contextlib.suppress(OSError):
+                    end.shutdown(socket.SHUT_RDWR)
+
+        engine, runs, before = self.create(set_pragma), [], commits()
+        event.listen(engine, "invalidate", lambda *_: link.cut())
+        thread = threading.Thread(target=end_the_session)
+        self.addCleanup(link.cut)
+        with self.assertRaises(exc.OperationalError) as caught:
+            write(engine, function)
+        thread.join()
+        self.assertEqual((caught.exception.orig.outcome, len(runs)), ("unknown", 1))
+
+    def test_write_survives_the_end_of_a_session_in_a_listener(self):
+        calls = []
+
+        def listener(raw, record):
+            set_pragma(raw, record)
+            calls.append(None)
+            if len(calls) == 1:
+                link.cut()
+            raw.execute("PRAGMA recursive_triggers = ON")
+
+        self.assertEqual((write(self.create(listener), pragma), len(calls)), (0, 2))
+
+    def test_a_function_cannot_hide_a_failover(self):
+        runs = []
+
+        def function(session):
+            runs.append(None)
+            add(session, "a")
+            if len(runs) == 1:
+                link.cut()
+            try:
+                add(session, "b")
+            except exc.OperationalError:
+                session.rollback()
+
+        write(self.engine, function)
+        self.expect("a", "b")
+
+
+class Functions(WithNode):
+    def test_commit_and_rollback_act_on_a_savepoint(self):
+        def function(session):
+            session.add(Note(body="undone"))
+            session.flush()
+            session.rollback()
+            session.add(Note(body="a"))
+            session.commit()
+            self.expect()
+            session.add_all([Note(body="also undone"), Note(body="a")])
+            self.assertRaises(exc.IntegrityError, session.commit)
+            session.rollback()
+            with self.assertRaises(exc.IntegrityError), session.begin_nested():
+                session.add(Note(body="a"))
+            session.add(Note(body="b"))
+
+        write(self.engine, function)
+        self.expect("a", "b")
+
+    def test_an_exception_undoes_a_commit_and_arrives_unchanged(self):
+        def function(session):
+            event.listen(session, "after_commit", self.fail)
+            add(session, "a")
+            session.commit()
+            add(session, "b")
+            raise error
+
+        for error in ValueError(), KeyboardInterrupt(), dqlite.SessionLostError():
+            with self.assertRaises(type(error)) as caught:
+                write(self.engine, function)
+            self.assertIs(caught.exception, error)
+        self.expect()
+
+    def test_ctrl_c_survives_a_failover_and_an_invalidation(self):
+        def interrupt(*_):
+            link.cut()
+            raise KeyboardInterrupt
+
+        def in_statement(session):
+            add(session, "a")
+            event.listen(session.connection(), "after_cursor_execute", interrupt)
+            add(session, "b")
+
+        for function in lambda session: add(session, "a") or interrupt(), in_statement:
+            self.assertRaises(KeyboardInterrupt, write, self.engine, function)
+        write(self.engine, lambda session: add(session, "c"))
+        self.expect("c")
+
+    def test_errors_keep_their_class_and_outcome(self):
+        for function in [
+            lambda session: session.add(Note(body="a", parent_id=7)),
+            lambda session: session.add_all([Note(body="a"), Note(body="a")]),
+            lambda session: session.execute(text("INSERT OR ROLLBACK INTO note (body) VALUES ('a'), ('a')")),
+            lambda session: session.execute(text("INSERT OR FAIL INTO note (body) VALUES ('a'), ('a')")),
+        ]:
+            with self.assertRaises(exc.IntegrityError) as caught:
+                write(self.engine, function)
+            self.assertEqual(caught.exception.orig.outcome, "not committed")
+        self.expect()
+
+    def test_objects_from_outside_are_refused(self):
+        stored = write(self.engine, lambda session: session.merge(Note(body="a")))
+        stored.body, new = "b", Note(body="c")
+        for function in [
+            lambda session: session.add(new), lambda session: session.add(stored),
+            lambda session: session.delete(stored), lambda session: session.add(Note(body="d", parent=stored)),
+        ]:
+            with self.assertRaisesRegex(exc.InvalidRequestError, "comes from outside"):
+                write(self.engine, function)
+        write(self.engine, lambda session: [session.merge(stored), session.merge(new)])
+        self.expect("b", "c")
+
+    def test_a_loaded_object_can_leave_and_return(self):
+        def function(session):
+            session.expunge(note := session.scalars(select(Note)).one())
+            note.body = "b"
+            session.add(note)
+
+        self.other.execute("INSERT INTO note (body) VALUES ('a')")
+        write(self.engine, function)
+        self.expect("b")
+
+    def test_a_session_ends_with_its_function(self):
+        with self.assertRaisesRegex(exc.InvalidRequestError, "permanently closed"):
+            add(write(self.engine, lambda session: session), "a")
+
+    def test_a_function_cannot_leave_its_transaction(self):
+        def ignores_the_refusal(session):
+            add(session, "a")
+            self.assertRaises(exc.ProgrammingError, session.connection().rollback)
+            session.close()
+
+        with self.assertRaisesRegex(exc.ProgrammingError, "cannot commit"):
+            write(self.engine, lambda session: add(session, "a") or session.connection().commit())
+        with self.assertRaisesRegex(exc.InvalidRequestError, "tried to end"):
+            write(self.engine, ignores_the_refusal)
+        with self.assertRaisesRegex(exc.InvalidRequestError, "second connection"):
+            write(sessionmaker(self.engine, binds={Note: self.create()}), lambda session: session.add(Note(body="a")))
+        self.expect()
+
+    def test_read_can_only_query(self):
+        def function(session):
+            for end in session.commit, session.rollback:
+                with session.begin_nested():
+                    self.assertEqual(session.scalar(select(7)), 7)
+                end()
+            session.add(Note(body="a"))
+
+        with self.assertRaisesRegex(exc.ProgrammingError, "read-only"):
+            read(self.engine, function)
+        write(self.engine, lambda session: add(session, "b"))
+        self.expect("b")
