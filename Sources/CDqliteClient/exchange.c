@@ -202,6 +202,10 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->body_case == DQLITE__RESPONSE__BODY_RESULT && response->result->optional_end_case) {
         note_end(client, response->result->end);
     }
+    // A PRAGMA can take effect while it is prepared.
+    if (response->body_case == DQLITE__RESPONSE__BODY_STATEMENT && response->statement->optional_end_case) {
+        note_end(client, response->statement->end);
+    }
     if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
 
     if (response->rows->optional_end_case) note_end(client, response->rows->end);

@@ -217,6 +217,8 @@ struct dqlc_sql_traits {
     bool locks_without_rows;
     // Whether the text has the word INSERT or REPLACE.
     bool may_insert;
+    // Whether it has the word IMMEDIATE or EXCLUSIVE.
+    bool may_begin_with_lock;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
     bool is_script;
     bool has_parameters;
@@ -312,8 +314,8 @@ struct dqlite_client {
     bool is_snapshot, is_rolled_back;
     // Whether it has the mode DQLITE_CLIENT_EARLY_RESPONSES.
     bool accepts_early_responses;
-    // Whether it has run more than queries.
-    bool may_have_written;
+    // Whether it has run more than queries, and whether its BEGIN may have taken the write lock.
+    bool may_have_written, has_begun_with_lock;
     // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
     struct dqlc_error cause;
     struct dqlc_callback callback;

@@ -267,9 +267,10 @@ int dqlc_run(
     if (client->transaction && !traits.only_reads && (had_transaction || traits.is_script)) {
         client->may_have_written = true;
     }
+    if (client->transaction && !had_transaction) client->has_begun_with_lock = traits.may_begin_with_lock;
     // The program's own COMMIT or ROLLBACK has succeeded.
     if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
-        if (!client->call.has_committed) dqlc_undo_readers(client);
+        if (client->session && !client->call.has_committed) dqlc_undo_readers(client);
         dqlc_end_transaction(client);
     }
     if (client->call.is_script) {

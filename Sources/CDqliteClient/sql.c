@@ -121,6 +121,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;
         if (is_word(token, "insert") || is_word(token, "replace")) traits.may_insert = true;
+        if (is_word(token, "immediate") || is_word(token, "exclusive")) traits.may_begin_with_lock = true;
         if (is_parameter(token)) traits.has_parameters = true;
     }
     const char *first = verb(first_token(sql));

@@ -120,6 +120,7 @@ int dqlc_begin(dqlite_client *client, int mode) {
     uint64_t session_id = client->session ? client->session : ++client->last_session_id;
     int status = open_transaction(client, session_id, mode);
     client->transaction = session_id;
+    client->has_begun_with_lock = mode != DQLITE_CLIENT_DEFERRED;
     client->is_rolled_back = false;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     return status;
@@ -168,12 +169,12 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
             next = stmt->next_reader;
             if (stmt->transaction != client->transaction) continue;
             stmt->rolled_back_in = client->session;
-            stmt->is_repeated = client->cause.code && dqlc_may_pass(&client->cause);
+            stmt->is_repeated = client->cause.code != DQLITE_CLIENT_OK;
             // The next step of an undone write must not report its success.
             if (stmt->traits.may_return_rows) dqlc_reset_quietly(stmt);
         }
         // The transaction would keep the write lock until the last row has arrived.
-        dqlc_cancel_unread(client);
+        if (client->may_have_written || client->has_begun_with_lock) dqlc_cancel_unread(client);
         // A ROLLBACK that times out costs the session.
         int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
         if (deadline < earliest) deadline = earliest;

@@ -161,6 +161,25 @@ static void rows_continue_in_the_next_transaction(dqlite_client *client) {
     dqlite_client_finalize(stmt);
 }
 
+static void rows_start_again_after_a_lost_transaction(dqlite_client *client) {
+    dqlite_client_stmt *stmt = prepare(client, "VALUES (1), (2)");
+    for (int attempt = 0; attempt < 2; attempt++) {
+        OK(dqlite_client_exec(client, "BEGIN"));
+        ROW(stmt);
+        CHECK(dqlite_client_column_int64(stmt, 0) == 1);
+        CHECK(dqlite_client_exec(client, "INSERT OR ROLLBACK INTO t (rowid) VALUES (1), (1)") == DQLITE_CLIENT_ERROR);
+        dqlite_client_rollback(client);
+    }
+    dqlite_client_finalize(stmt);
+}
+
+static void prepared_setting_ends_the_session(dqlite_client *client) {
+    dqlite_client_finalize(prepare(client, "PRAGMA foreign_keys = OFF"));
+    cut_connection();
+    FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+    OK(dqlite_client_reset_session(client));
+}
+
 static void child_gets_its_own_session(dqlite_client *client) {
     pid_t child = fork();
     if (child == 0) {
@@ -210,6 +229,8 @@ void test_renewal(const char *addresses) {
     RUN(ordinary_statements_leave_no_state, client);
     RUN(counts_continue_as_in_sqlite, client);
     RUN(rows_continue_in_the_next_transaction, client);
+    RUN(rows_start_again_after_a_lost_transaction, client);
+    RUN(prepared_setting_ends_the_session, client);
     RUN(child_gets_its_own_session, client);
     RUN(nothing_renews_with_an_older_node, client);
     RUN(nothing_runs_without_the_setup, client);

@@ -136,6 +136,16 @@ static void rollback_does_not_wait_for_a_query(dqlite_client *client) {
     dqlite_client_finalize(stmt);
 }
 
+static void rollback_without_a_lock_keeps_all_rows(dqlite_client *client) {
+    dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT zeroblob(1000) FROM n LIMIT 2000");
+    OK(dqlite_client_exec(client, "BEGIN"));
+    ROW(stmt);
+    dqlite_client_rollback(client);
+    for (int row = 2; row <= 2000; row++) ROW(stmt);
+    DONE(stmt);
+    dqlite_client_finalize(stmt);
+}
+
 static void repeated_statement_starts_again(dqlite_client *client) {
     enum { WRITE, BIND, EXECUTE, RESET };
     for (int way = WRITE; way <= RESET; way++) {
@@ -280,6 +290,7 @@ void test_sessions(const char *addresses) {
     RUN(rows_continue_after_a_rollback, client);
     RUN(undone_rows_are_not_returned, client);
     RUN(rollback_does_not_wait_for_a_query, client);
+    RUN(rollback_without_a_lock_keeps_all_rows, client);
     RUN(repeated_statement_starts_again, client);
     RUN(next_transaction_gets_no_wrong_row, client, addresses);
     RUN(session_stays_with_the_parent, client);

@@ -37,6 +37,10 @@ var commitChecks = []check{
 			{"restarted transaction", commit("ROLLBACK; BEGIN IMMEDIATE; " + badBook), foreignKey},
 			{"refused script", script("BEGIN; " + badBook + "; COMMIT"), foreignKey},
 			{"wrong script", script("BEGIN IMMEDIATE; " + badBook + "; DELETE FROM x; END;"), "no such table: x"},
+			{"savepoint", script("SAVEPOINT s; " + badBook + "; RELEASE s"), foreignKey},
+			{"missing semicolon", script("BEGIN; " + badBook + " COMMIT"), `near "COMMIT": syntax error`},
+			{"misspelled", script("BEGIN; " + badBook + "; COMIT"), `near "COMIT": syntax error`},
+			{"rehearsal", script("BEGIN; INSERT INTO review VALUES (7); ROLLBACK"), foreignKey},
 			{"open quote", script("BEGIN; " + badBook + "; SELECT '; COMMIT;"), `unrecognized token: "'; COMMIT;"`},
 		} {
 			db, other := t.library(), t.open("commits.db")

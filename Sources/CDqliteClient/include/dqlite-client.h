@@ -389,9 +389,11 @@ DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 // the same effect. Does nothing outside a transaction.
 //
 // Without a session, this first resets the transaction's statements whose rows are being read. With a session, it
-// resets only writes, and cancels a query that is still running. A query continues with the rows that have arrived,
-// unless the transaction had written before it. Where rows are missing, a step fails with
-// DQLITE_CLIENT_TRANSACTION_ENDED. A bind or dqlite_client_execute() resets the query.
+// resets only writes. If the transaction may hold the write lock, it also cancels a query that is still running. A
+// query continues with the rows that have arrived, unless the transaction had written before it. Where rows are
+// missing, a step fails with DQLITE_CLIENT_TRANSACTION_ENDED. A bind or dqlite_client_execute() resets the query. Reset
+// your queries before ROLLBACK TO or a script with ROLLBACK, because they would keep the rows that they had at their
+// start.
 //
 // If the transaction was lost or had a temporary error, a step in the next one starts the query again. Otherwise, such
 // a step continues, as in SQLite, if the session has a setup. Without one, it fails, because some programs expect the

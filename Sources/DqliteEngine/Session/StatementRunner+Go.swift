@@ -1,7 +1,7 @@
 internal import DqliteProtocol
 internal import DqliteSQL
 
-/// Ends a transaction that a Go program takes for ended, although SQLite has kept it (rule 35).
+/// Ends a transaction that a Go program takes for ended, although SQLite has kept it (rule 88).
 ///
 /// After a failed `Tx.Commit`, `database/sql` returns the connection to its pool, and go-dqlite sends no ROLLBACK. The
 /// writes of the next user would succeed in the old transaction, and would never be committed.
@@ -30,7 +30,7 @@ extension StatementRunner {
         guard execution.context.isFromGo, self.isInTransaction else { return false }
         let endsTransaction =
             execution.effects.hasBegunTransaction
-            ? execution.hasCommitAhead
+            ? execution.mayEndTransactionLater
             : self.goTransaction == .open && (execution.isExec(of: "COMMIT") || execution.isExec(of: "ROLLBACK"))
         if endsTransaction { self.goTransaction = .abandoned }
         return endsTransaction
@@ -60,14 +60,16 @@ extension Execution {
         self.kind == .execSQL && self.script.sql?.elementsEqual(sql.utf8) == true
     }
 
-    /// Whether the current statement or a later one is COMMIT.
-    fileprivate var hasCommitAhead: Bool {
+    /// Whether the statement that has failed, or a later one, could have ended the transaction.
+    fileprivate var mayEndTransactionLater: Bool {
+        // Nobody knows what a text means that SQLite cannot compile. For example, a semicolon may be missing.
+        if case .compile = self.stage { return true }
         guard let rest = self.script.sql?[self.script.offset...] else { return false }
-        if SQLText.mayCommit(String(decoding: rest, as: UTF8.self)) { return true }
-        // A quote or a trigger that is never closed swallows the COMMIT at the end.
-        guard case .compile = self.stage else { return false }
-        let pieces = rest.split(separator: UInt8(ascii: ";")).dropFirst()
-        let last = pieces.last { !SQLText.isBlank(UnsafeRawBufferPointer(rebasing: $0)) }
-        return last.map { SQLText.mayCommit(String(decoding: $0, as: UTF8.self)) } ?? false
+        return SQLTransactionStep.all(in: String(decoding: rest, as: UTF8.self)).contains { step in
+            switch step {
+            case .commit, .rollback, .release: true
+            case .begin, .write, .savepoint, .rollbackTo: false
+            }
+        }
     }
 }
