@@ -148,7 +148,7 @@ class Connection:
             self._check_outside_of_function("roll back")
             if self._client.transaction_state():
                 if self._transaction:
-                    self._transaction.is_rolled_back = True
+                    self._transaction.abandon_queries()
                 self._client.rollback()
                 self._note_rollback()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Self
 
@@ -30,6 +31,18 @@ class Transaction:
     """The state of a transaction that its cursors need."""
 
     has_written = is_rolled_back = False
+    _remainders: weakref.WeakSet[_Remainder] | None = None
+
+    def add(self, remainder: _Remainder) -> None:
+        if self._remainders is None:
+            self._remainders = weakref.WeakSet()
+        self._remainders.add(remainder)
+
+    def abandon_queries(self) -> None:
+        """Call this before a rollback, which would otherwise receive rows that no cursor returns."""
+        self.is_rolled_back = True
+        for remainder in list(self._remainders or ()):
+            remainder.statement.handle.reset()
 
 
 class _Remainder:
@@ -84,6 +97,8 @@ class Cursor:
                 self.description = statement.handle.description()
                 if has_more:
                     self._remainder = _Remainder(connection, statement)
+                    if self._transaction:
+                        self._transaction.add(self._remainder)
             finally:
                 if not self._remainder:
                     connection._put_back(statement)
