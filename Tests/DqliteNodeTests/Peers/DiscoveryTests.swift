@@ -79,6 +79,40 @@ import Testing
         #expect(Discovery.resolve("missing.invalid").isEmpty)
     }
 
+    // MARK: New nodes
+
+    /// Returns what a new node does. A capital letter is a member that responds: a voter, a standby, or a standby that
+    /// awaits its vote. "r" is a voter that only the leader has just heard from.
+    private func step(_ members: String, of count: Int, isComplete: Bool = true) -> String {
+        let reports = members.enumerated().map { index, letter in
+            MemberReport(
+                serverID: UInt64(index), address: "\(index)", role: "Vvr".contains(letter) ? .voter : .standby,
+                awaitsVote: "Aa".contains(letter), silenceMilliseconds: letter == "r" ? 100 : 60_000)
+        }
+        let present = zip(members, reports).filter(\.0.isUppercase).map(\.1.serverID)
+        switch Vacancy(members: reports, count: count, present: Set(present), isComplete: isComplete).nextStep {
+        case .join(let lost): return (["vote"] + lost.map(\.address)).joined(separator: " for ")
+        case .joinAsStandby: return "stand by"
+        case .wait(let address): return "wait for \(address)"
+        }
+    }
+
+    @Test func newNodeReplacesOnlyMembersThatNoNodeCanBe() {
+        #expect(self.step("vVV", of: 3) == "vote for 0")
+        #expect(self.step("VaV", of: 3) == "vote for 1")
+        #expect(self.step("VVr", of: 3) == "wait for 2")
+        #expect(self.step("vVVVv", of: 5, isComplete: false) == "wait for 0")
+        #expect(self.step("vVVVv", of: 5) == "vote for 0 for 4")
+        #expect(self.step("sVVV", of: 3) == "stand by")
+    }
+
+    @Test func clusterGrows() {
+        #expect(self.step("VVV", of: 3) == "vote")
+        #expect(self.step("VVVs", of: 5) == "vote")
+        #expect(self.step("vVV", of: 5, isComplete: false) == "vote")
+        #expect(self.step("vVV", of: 5) == "vote for 0")
+    }
+
     // MARK: Two clusters
 
     /// While nodes are replaced, DNS returns different addresses to different nodes. Two of them must not create
@@ -112,12 +146,13 @@ import Testing
             let port = LoopbackPort.unassigned()
             let hosts = Mutex(["127.0.0.1", "127.0.0.2"])
             try await withTemporaryDirectoryAsync { path in
+                var ids: [UInt64] = [1, 2, 3]
                 func run(_ addresses: [Int], _ body: ([DqliteNode]) async throws -> Void) async throws {
                     let nodes = addresses.enumerated().map { index, address in
                         var configuration = DqliteNodeConfiguration(
                             address: .hostname("127.0.0.\(address)", port: port), dataDirectory: "\(path)/\(index)")
                         // All of these nodes run on the same machine.
-                        configuration.id = UInt64(index + 1)
+                        configuration.id = ids[index]
                         configuration.start = .membersNamed([.hostname("db", port: port)], count: 3)
                         configuration.discovery = DiscoverySettings(
                             resolve: { _ in hosts.withLock { $0 } }, settlingTime: .seconds(1))
@@ -136,8 +171,7 @@ import Testing
                     let expected = Set(
                         addresses.enumerated().map { index, address in
                             DqliteServer(
-                                id: UInt64(index + 1), address: .hostname("127.0.0.\(address)", port: port),
-                                role: .voter)
+                                id: ids[index], address: .hostname("127.0.0.\(address)", port: port), role: .voter)
                         })
                     while !nodes.allSatisfy({ Set($0.status?.servers ?? []) == expected }) {
                         try await Task.sleep(for: .milliseconds(5))
@@ -158,6 +192,16 @@ import Testing
                 try FileManager.default.removeItem(atPath: path + "/0")
                 hosts.withLock { $0 = ["127.0.0.4", "127.0.0.5", "127.0.0.6"] }
                 try await run([6, 4, 5]) { try await waitForVoters([6, 4, 5], $0) }
+                // Its disk is not mounted, and it gets another ID, as after an import. It replaces the member.
+                try FileManager.default.moveItem(atPath: path + "/0", toPath: path + "/disk")
+                ids[0] = 7
+                try await run([6, 4, 5]) { try await waitForVoters([6, 4, 5], $0) }
+                // The removed member returns with that disk, and replaces its successor.
+                try FileManager.default.removeItem(atPath: path + "/0")
+                try FileManager.default.moveItem(atPath: path + "/disk", toPath: path + "/0")
+                hosts.withLock { $0 = ["127.0.0.4", "127.0.0.5", "127.0.0.7"] }
+                ids[0] = 1
+                try await run([7, 4, 5]) { try await waitForVoters([7, 4, 5], $0) }
             }
         }
     #endif

@@ -67,7 +67,7 @@ struct Discovery: Sendable {
     }
 
     /// The ID of a new node, which depends on the name of its machine, because its address can change. A node that has
-    /// lost its data therefore returns to its cluster as the same member.
+    /// lost its data therefore returns to its cluster as the same member. If that had another ID, see ``Vacancy``.
     static var id: UInt64 {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { name in
             name.initialize(repeating: 0)

@@ -14,7 +14,7 @@ struct Enrollment: Sendable {
     /// Whether the node connects to the members by their host names, rather than with a function of the program.
     let resolvesHosts: Bool
 
-    private var joining: Joining { Joining(member: self.member, directory: self.directory) }
+    private var joining: Joining { Joining(member: self.member, directory: self.directory, founders: self.founders) }
 
     /// Returns addresses of members. If all members have new addresses, they find each other there.
     func seeds() async -> [String] {

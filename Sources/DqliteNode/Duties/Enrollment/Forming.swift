@@ -25,7 +25,7 @@ struct Forming: Sendable {
             }
             self.member.greeter.setList(checksum: founders.checksum)
             let start = ContinuousClock.now
-            let responses = self.withoutForeignNodes(await self.ask(founders))
+            let responses = self.withoutForeignNodes(await self.member.introduce(toAll: founders.list.map(\.address)))
             // Read this node's own state last, because another node may create the cluster while this node waits for
             // responses.
             var own = PeerHello()
@@ -102,15 +102,5 @@ struct Forming: Sendable {
         self.member.logger.warning(
             "Fewer nodes than configured have the data; start the others",
             metadata: ["dqlite.members": "\(holders) of \(founders.copies)"])
-    }
-
-    /// Contacts the other nodes in the list, and returns the greetings of those that respond, by address.
-    private func ask(_ founders: Founders) async -> [String: PeerHello] {
-        await withTaskGroup(of: (String, PeerHello?).self) { group in
-            for founder in founders.list where founder.address != self.member.address {
-                group.addTask { (founder.address, try? await self.member.introduce(to: founder.address)) }
-            }
-            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
-        }
     }
 }

@@ -10,6 +10,7 @@ struct Joining: Sendable {
 
     let member: Membership
     let directory: DataDirectory
+    let founders: Founders?
 
     /// How long attempts may fail before the node logs a warning. A cluster that starts needs some time to elect a
     /// leader.
@@ -89,6 +90,9 @@ struct Joining: Sendable {
                 _ = try await self.member.introduce(to: leader)
                 throw JoiningError.idInUse(self.id, address: own.address)
             }
+            // A member that returns without its data keeps the role that the cluster or a client has given it.
+            let needsRole: Bool = own?.role ?? .spare == .spare && role != .spare
+            let otherRole = needsRole ? try await self.founders?.makeRoom(for: self.member, at: leader) : nil
             let others = members.servers.filter { $0.serverID != self.id }
             if let other = others.first(where: { $0.address == self.member.address }) {
                 throw JoiningError.addressInUse(other.serverID)
@@ -97,9 +101,8 @@ struct Joining: Sendable {
                 let add = AddRequest(serverID: self.id, address: self.member.address)
                 try await self.peers.ask(leader, add, timeout: .seconds(10))
             }
-            // A member that returns without its data keeps the role that the cluster or a client has given it.
-            guard own?.role ?? .spare == .spare, role != .spare else { return }
-            var assign = AssignRequest(serverID: self.id, role: role.serverRole)
+            guard needsRole else { return }
+            var assign = AssignRequest(serverID: self.id, role: (otherRole ?? role).serverRole)
             assign.automatic = true
             // A node must catch up before it becomes a voter, which can take a long time.
             try await self.peers.ask(leader, assign, timeout: .seconds(60))
