@@ -30,7 +30,7 @@ struct RecoverCommand: AsyncParsableCommand {
     @Option(help: "The members of the new cluster, as ID@HOST:PORT[,ID@HOST:PORT…]. All of them are voters.")
     var cluster: Servers?
 
-    @Flag(help: "Continue even if files are damaged. A damaged database stays unusable.")
+    @Flag(help: "Continue even if databases are damaged. They stay unusable, and the node serves the others.")
     var acceptDamage: Bool = false
 
     func run() async throws {

@@ -131,6 +131,9 @@ package struct EngineConfiguration: Sendable {
     /// The directory in which the checksums of each database's pages are cached. If `nil`, the engine reads a whole
     /// file whenever it opens it.
     package var checksumDirectory: String?
+    /// The damaged databases with which the engine starts although no other node has a copy. Each has the index of its
+    /// last finished checkpoint, so that the exception ends with the next one.
+    package var acceptedDamage: [DatabaseKey: LogIndex] = [:]
     /// Whether the engine remembers which entry has last changed each page, for a continuous backup.
     package var recordsChanges = false
 

@@ -70,7 +70,7 @@ extension Engine {
     /// Opens each file once. If its checksums are missing, this reads the whole file, which must not happen later on a
     /// client's thread. Records the digests of files that an earlier release or an import has written.
     ///
-    /// - Throws: SQLITE_CORRUPT if a file is damaged and no other node has a copy.
+    /// - Throws: SQLITE_CORRUPT if a file is damaged, no other node has a copy, and no recovery has accepted that.
     func checkFiles() throws(EngineError) {
         let checkpoints = self.state.withLock { $0.checkpoints }
         if let directory = self.configuration.checksumDirectory {
@@ -92,8 +92,11 @@ extension Engine {
             try? self.parts.replicator.endCheckpoint(
                 of: key.name, at: progress.done, needsFile: progress.needsFile, digest: progress.digest)
         }
-        // No file that an operator could put back would restore a lost database.
-        let problems = self.damage.filter { checkpoints[$0.key]?.isLost != true }.values
+        let problems = self.damage.filter { key, _ in
+            // No file that an operator could put back would restore a lost database.
+            checkpoints[key]?.isLost != true
+                && self.configuration.acceptedDamage[key] != checkpoints[key]?.done ?? .zero
+        }.values
         guard let problem = problems.min(), !self.parts.replicator.hasOtherCopies else { return }
         _ = self.closeDatabases()
         throw EngineError(code: FailureCode.corrupt, message: problem)

@@ -134,6 +134,7 @@ final class Member: Sendable {
     private func makeEngine(applied: LogIndex) throws -> Engine {
         var configuration = self.configuration.engine(of: self.driver.id, in: self.directory.databases)
         configuration.checksumDirectory = self.directory.checksums
+        configuration.acceptedDamage = self.directory.acceptedDamage
         configuration.recordsChanges = self.configuration.continuousBackup.isEnabled
         configuration.definitions = try self.surroundings.definitions.get()
         configuration.nodeName = "node \(self.driver.id) at \(self.membership.address)"

@@ -103,12 +103,15 @@ import Testing
         try await withTemporaryDirectoryAsync { path in
             let path = path + "/node"
             try self.makeSnapshot(path, intent: LogIndex(60))
+            let before = try RecordedCluster.files(in: path)
             for _ in 0..<2 {
                 let report = try DirectoryReport(dataDirectory: path)
                 #expect(report.lastIndex == LogIndex(50) && report.neededIndex == LogIndex(60))
                 #expect(report.description.contains("incomplete:"))
                 let error = await #expect(throws: DqliteNodeError.self) { try await self.recover(path) }
                 #expect(error?.message.contains("up to entry 60, but its log ends at entry 50") == true)
+                let isUnchanged: Bool = try RecordedCluster.files(in: path) == before
+                #expect(isUnchanged)
             }
         }
     }

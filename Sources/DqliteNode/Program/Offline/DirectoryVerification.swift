@@ -20,6 +20,10 @@ package struct DirectoryVerification: Sendable {
     package private(set) var notes: [String] = []
     package private(set) var databaseCount = 0
     package private(set) var pageCount = 0
+    /// The databases that have a problem.
+    private(set) var damagedDatabases: [DatabaseKey] = []
+    /// Whether the log or a folder is so damaged that a node could start only by giving up its data.
+    private(set) var preventsStart: Bool = false
     private let definitions: Definitions
 
     /// Checks a directory without changing it. Blocks on disk I/O.
@@ -32,29 +36,36 @@ package struct DirectoryVerification: Sendable {
         let directory = try DataDirectory(examining: path)
         defer { withExtendedLifetime(directory) {} }
         self.checkIdentity(of: directory)
-        try self.checkData(in: directory, work: work)
+        try self.check(try StoredData(in: directory, work: work), in: directory)
     }
 
     /// Checks the log and the databases of a directory that the caller has locked.
-    init(dataIn directory: DataDirectory, definitions: LoadedDefinitions, work: WorkProgress) throws {
+    init(_ data: StoredData, in directory: DataDirectory, definitions: LoadedDefinitions) throws {
         self.definitions = try definitions.get()
-        try self.checkData(in: directory, work: work)
+        try self.check(data, in: directory)
     }
 
-    private mutating func checkData(in directory: DataDirectory, work: WorkProgress) throws {
+    private mutating func check(_ data: StoredData, in directory: DataDirectory) throws {
         let path: String = directory.path
-        let data = try StoredData(path: { path + "/" + $0 }, directory: directory, work: work)
         // If the node was killed during its first start, it may have no log yet.
         if try Files.exists(directory.log) || !data.files.isEmpty {
             self.problems += data.log.problems.map { data.describe($0) }
+            // A start repairs some problems, such as a damaged one of two equal files.
+            self.preventsStart = !data.log.problems.isEmpty && (try? Log.content(ofDirectory: directory.log)) == nil
         }
         do throws(DqliteNodeError) {
-            if self.problems.isEmpty { try directory.checkFolders() }
+            try directory.checkFolders()
         } catch {
-            self.add(error)
+            if self.problems.isEmpty { self.add(error) }
+            self.preventsStart = true
         }
         self.problems += data.problems
-        for key in data.databases { try self.check(StoredDatabase(key, in: data)) }
+        if !data.problems.isEmpty { self.preventsStart = true }
+        for key in data.databases {
+            let count: Int = self.problems.count
+            try self.check(StoredDatabase(key, in: data))
+            if self.problems.count > count { self.damagedDatabases.append(key) }
+        }
         self.notes += data.systemFiles.map { "\(data.databasesPath)/\($0) is not a database; it was not checked" }
         if try Files.exists(directory.damaged) {
             self.notes.append("\(path)/damaged has the files that the node is replacing; they were not checked")

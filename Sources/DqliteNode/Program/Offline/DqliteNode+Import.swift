@@ -76,6 +76,8 @@ private struct DatabaseImport {
             guard try !directory.hasFormat1, try !Format1Conversion(directory: directory).isInterrupted else {
                 throw Self.inUse
             }
+            // The next start would finish these steps, which replace the databases.
+            if try Files.exists(directory.moving) || Files.exists(directory.installing) { throw Self.inUse }
             return try directory.identity().map { try self.add(to: directory, $0) } ?? self.create(directory)
         } catch {
             if !hadLock { try? Files.remove(path + "/lock") }

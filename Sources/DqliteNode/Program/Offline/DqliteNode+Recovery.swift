@@ -28,8 +28,8 @@ extension DqliteNode {
     ///   a cluster, or if the node was still receiving its data or has damaged files.
     public func recover(servers: [DqliteServer]) async throws { try await self.recover(as: servers) }
 
-    /// Creates a new cluster like ``recover()`` or ``recover(servers:)``, but only logs damaged files. A damaged
-    /// database stays unusable.
+    /// Creates a new cluster like ``recover()`` or ``recover(servers:)``, but only logs damaged databases. They
+    /// stay unusable, and the node serves the others. It still refuses damage with which the node cannot start.
     ///
     /// - Parameter servers: The members of the new cluster, or `nil` for this node alone.
     /// - Returns: This node, as a member of the new cluster.
@@ -62,7 +62,7 @@ extension DqliteNode {
             let conversion = Format1Conversion(directory: directory)
             // The check cannot read a directory that is half converted.
             if try conversion.isInterrupted { try conversion.run(configuration.log, logger: logger) }
-            try self.checkForDamage(in: directory, isAccepted: acceptsDamage, work: work)
+            let damaged: [DatabaseKey] = try self.checkData(in: directory, acceptsDamage: acceptsDamage, work: work)
             try conversion.run(configuration.log, logger: logger)
             let identity = try directory.setIdentity(
                 nodeID: id, address: own.address.description, promise: .microseconds(old?.promise ?? 0))
@@ -72,6 +72,7 @@ extension DqliteNode {
                 // Finish an installation that a crash has interrupted. Otherwise, the next start would either replace
                 // the new configuration with that of the snapshot, or consider the snapshot outdated.
                 try SnapshotInstallation.finish(in: directory, log: log)
+                try directory.acceptDamage(of: damaged, at: log.status.checkpoints)
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
                 try log.recover(identity, members: members)
@@ -85,17 +86,50 @@ extension DqliteNode {
         }
     }
 
-    /// Names damaged files, because the other nodes give up their replicas after a recovery. Blocks on disk I/O.
-    private func checkForDamage(in directory: DataDirectory, isAccepted: Bool, work: WorkProgress) throws {
-        let check = try DirectoryVerification(dataIn: directory, definitions: self.loadedDefinitions, work: work)
-        guard !check.problems.isEmpty else { return }
+    /// Throws an error unless the node will start after the recovery (rule 77). Names damaged files, because the other
+    /// nodes then give up their replicas. Blocks on disk I/O, and changes nothing.
+    ///
+    /// - Returns: The damaged databases.
+    private func checkData(in directory: DataDirectory, acceptsDamage: Bool, work: WorkProgress) throws -> [DatabaseKey]
+    {
+        func refusal(_ damage: String, _ advice: String = "") -> DqliteNodeError {
+            DqliteNodeError(
+                .dataDirectory,
+                "the node was not recovered, because its data is damaged: \(damage); use another node or a backup, or "
+                    + #"save the intact rows with "dqlite salvage""# + advice)
+        }
+        if try Files.exists(directory.moving) { throw refusal("the node was moving it to \(directory.moving)") }
+        let data = try StoredData(in: directory, work: work)
+        let check = try DirectoryVerification(data, in: directory, definitions: self.loadedDefinitions)
         let rest: [String] = check.problems.count > 10 ? [#""dqlite verify" lists more"#] : []
         let list: String = (Array(check.problems.prefix(10)) + rest).joined(separator: "; ")
-        if isAccepted { return self.logger.warning("Recovering damaged data", metadata: ["error": "\(list)"]) }
+        if check.preventsStart { throw refusal(list) }
+        try data.checkIsComplete()
+        guard !check.problems.isEmpty else { return [] }
+        guard acceptsDamage else { throw refusal(list, "; to serve only the intact databases, add --accept-damage") }
+        self.logger.warning("Recovering damaged data", metadata: ["error": "\(list)"])
+        return check.damagedDatabases
+    }
+}
+
+extension DqliteNodeError {
+    fileprivate static var hasNoCluster: DqliteNodeError {
+        DqliteNodeError(.dataDirectory, "the data directory does not belong to a cluster")
+    }
+}
+
+extension StoredData {
+    /// Throws an error unless the log has all entries that the databases need.
+    fileprivate func checkIsComplete() throws(DqliteNodeError) {
+        guard self.isSnapshot || !self.log.configurations.isEmpty else { throw .hasNoCluster }
+        // The log will begin again where the files of a snapshot are complete.
+        let last: LogIndex = (self.isSnapshot ? self.checkpoints.values.first?.done : nil) ?? self.lastIndex
+        let needed: LogIndex = self.checkpoints.neededIndex
+        guard needed > last else { return }
         throw DqliteNodeError(
             .dataDirectory,
-            "the node was not recovered, because its data is damaged: \(list); use another node or a backup, save the "
-                + #"intact rows with "dqlite salvage", or serve only the intact databases with --accept-damage"#)
+            "this node was still receiving its data: its databases contain parts of transactions up to entry "
+                + "\(needed), but its log ends at entry \(last); use the data of another node")
     }
 }
 
@@ -104,14 +138,7 @@ extension Log {
     fileprivate func recover(_ identity: NodeIdentity, members: [DqliteServer]) throws {
         let status = self.status
         guard status.lastIndex > .zero, let old = try self.start.configurations.last?.configuration else {
-            throw DqliteNodeError(.dataDirectory, "the data directory does not belong to a cluster")
-        }
-        let needed = status.checkpoints.neededIndex
-        guard needed <= status.lastIndex else {
-            throw DqliteNodeError(
-                .dataDirectory,
-                "this node was still receiving its data: its databases contain parts of transactions up to entry "
-                    + "\(needed), but its log ends at entry \(status.lastIndex); use the data of another node")
+            throw DqliteNodeError.hasNoCluster
         }
         // The directories of other servers are unknown, so the first leader binds the voters to them. Nodes of
         // version 2 cannot do that.

@@ -69,6 +69,11 @@ struct StoredData {
         self.files.removeAll { [names = self.systemFiles] in names.contains($0.name) }
     }
 
+    /// Reads the files in their usual places.
+    init(in directory: DataDirectory, work: WorkProgress) throws {
+        try self.init(path: { directory.path + "/" + $0 }, directory: directory, work: work)
+    }
+
     /// Whether file managers or network file systems create files with such a name.
     private static func isSystemName(_ name: String) -> Bool {
         [".DS_Store", ".directory", "Thumbs.db", "desktop.ini"].contains(name)
