@@ -246,6 +246,28 @@ struct ContinuousBackupTests {
         }
     }
 
+    /// Each start stores an idle round at once, and each run ends before the next one is due.
+    @Test func deletedDatabaseExpiresAlthoughTheNodeRunsOnlyBriefly() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster(nodes: 1) {
+                $0.continuousBackup.retention = .seconds(24)
+            } _: { cluster, client in
+                try await client.database(named: "gone").execute("CREATE TABLE t AS SELECT 'a secret' AS a")
+                try await cluster.waitForBackup()
+                let start: ContinuousClock.Instant = .now
+                try await client.deleteDatabase(named: "gone")
+                while try await site.contains("a secret") {
+                    try #require(.now - start < .seconds(45))
+                    await cluster.stop(1)
+                    try await Task.sleep(for: .milliseconds(1200))
+                    try await cluster.start(1)
+                    try await Task.sleep(for: .seconds(2))
+                }
+                #expect(.now - start >= .seconds(24))
+            }
+        }
+    }
+
     @Test(arguments: ["bases", "part", "rounds", "newest"]) func nextLeaderReplacesLostObjects(kind: String)
         async throws
     {

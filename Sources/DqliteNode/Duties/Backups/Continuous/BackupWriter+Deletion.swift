@@ -15,7 +15,7 @@ extension BackupWriter {
         let (interval, period) = (self.settings.interval, min(self.keeper.settings.retention / 4, .seconds(3600)))
         var seen: (round: History.Round?, since: ContinuousClock.Instant) = (nil, .now)
         var (lastDeletion, pause) = (ContinuousClock.now, Duration.zero)
-        // The rest must not wait for the next round, which can take hours in an idle cluster.
+        // A deletion that is postponed or unfinished must not wait for the next round, which can take hours.
         var hasMore: Bool = false
         var (nextReview, nextSweep) = (ContinuousClock.now + interval * 6, ContinuousClock.now)
         var sample: (round: History.Round?, time: ContinuousClock.Instant) = (nil, .now)
@@ -54,7 +54,7 @@ extension BackupWriter {
                 // This may be a clone with a shorter retention. Its original needs time to show itself.
                 let isEarly = .now - self.beginning.time < cycle * 2 && !isStuck
                 if self.shared.withLock({ $0.isInherited }), wasLeft || isEarly {
-                    (lastDeletion, pause) = (.now, cycle)
+                    (lastDeletion, pause, hasMore) = (.now, cycle, true)
                     continue
                 }
                 try await self.confirmTerm()
