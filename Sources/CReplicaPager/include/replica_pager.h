@@ -212,6 +212,10 @@ uint32_t rp_page_checksum(const void *bytes, uint32_t number);
 /// mix(number << 32 | checksum) for each checksum other than 0, with the lowest bit set. The function mix is the
 /// finalizer of SplitMix64.
 uint64_t rp_digest(const uint32_t *checksums, uint32_t count);
+/// Returns what one page adds to the sum of a digest.
+uint64_t rp_digest_term(uint32_t pgno, uint32_t checksum);
+/// Returns the digest of a database from the sum of the terms of its pages.
+uint64_t rp_digest_of_sum(uint64_t sum, uint32_t nPage);
 
 /// Reads a file at `checksums_path`. Stores the number of pages, and the log index of the state that it describes.
 /// Returns the checksums, which the caller frees, or NULL if the file is missing or invalid.

@@ -149,4 +149,23 @@ struct CompressedBackupTests {
             #expect(try await backup.checkNewest().first?.hasSuffix("\(name) is damaged") == true)
         }
     }
+
+    /// Memory for each of the claimed pages would be 20 GB.
+    @Test func wrongSizeOfADatabaseIsAnError() async throws {
+        try await BackupSite.with { site in
+            try await site.withCluster(nodes: 1) { cluster, client in
+                try await client.execute("CREATE TABLE t AS SELECT 1")
+                try await cluster.waitForBackup()
+            }
+            let name: String = try #require(try await site.objects(in: "rounds").last)
+            let object = try StoredObject(bytes: try #require(try await site.base.get(name)))
+            var content: BackupObject = object.content
+            (content.databases[0].pageCount, content.databases[0].changedPages) = (4_000_000_000, .max)
+            try await site.base.put(name, bytes: StoredObject.bytes(of: content, rest: object.rest ?? []))
+
+            let error = await #expect(throws: DqliteNodeError.self) { try await site.restore() }
+            #expect(error?.message.contains("its pages do not match its digest") == true)
+            #expect(try await DqliteBackupReader(site.settings).checkNewest().count == 1)
+        }
+    }
 }

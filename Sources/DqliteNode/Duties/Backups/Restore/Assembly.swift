@@ -20,39 +20,29 @@ struct Assembly {
         /// The file, or `nil` if the pages are only verified.
         let file: PartialFile?
         fileprivate(set) var failure: Failure?
-        private var checksums: [UInt32]
-        private var isWritten: [Bool]
+        private var pages: PageTally
 
         init(_ entry: BackupEntry, file: PartialFile?) {
-            (self.entry, self.file) = (entry, file)
-            self.checksums = Array(repeating: 0, count: Int(entry.pageCount))
-            self.isWritten = Array(repeating: false, count: Int(entry.pageCount))
+            (self.entry, self.file, self.pages) = (entry, file, PageTally(pageCount: entry.pageCount))
         }
 
-        fileprivate var isIntact: Bool { PageChecksums(values: self.checksums).digest == self.entry.digest }
+        fileprivate var isIntact: Bool { self.pages.digest == self.entry.digest }
 
         fileprivate func fail(_ reason: String, since: UInt64) {
             self.failure = self.failure ?? Failure(reason: reason, since: since)
         }
 
-        fileprivate func reset() {
-            self.failure = nil
-            self.checksums = Array(repeating: 0, count: self.checksums.count)
-            self.isWritten = Array(repeating: false, count: self.isWritten.count)
-        }
+        fileprivate func reset() { (self.failure, self.pages) = (nil, PageTally(pageCount: self.entry.pageCount)) }
 
         /// Writes the pages of which no newer version was added. Blocks on disk I/O.
         fileprivate func add(_ records: [UInt8]) throws {
             for position in 0..<records.count / StoredObject.recordSize {
                 let number: UInt32 = records.integer(at: position * StoredObject.recordSize)
-                let slot = Int(number) - 1
-                guard self.isWritten.indices.contains(slot), !self.isWritten[slot] else { continue }
                 let end = (position + 1) * StoredObject.recordSize
                 try records[(end - StoredObject.pageSize)..<end].withUnsafeBytes { page in
-                    try self.file?.write(page, at: slot * StoredObject.pageSize)
-                    self.checksums[slot] = PageChecksums.checksum(of: page, number: number)
+                    guard self.pages.add(page, number: number) else { return }
+                    try self.file?.write(page, at: (Int(number) - 1) * StoredObject.pageSize)
                 }
-                self.isWritten[slot] = true
             }
         }
     }

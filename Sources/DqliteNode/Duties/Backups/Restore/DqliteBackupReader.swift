@@ -250,7 +250,7 @@ public struct DqliteBackupReader: Sendable {
         defer { for target in targets { target.file?.discard() } }
         for entry in entries { targets.append(Assembly.Target(entry, file: try PartialFile(path(entry.name)))) }
         let total = entries.reduce(0) { sum, entry in
-            sum + Int(entry.changedPages + (entry.fullCopy.id == nil ? 0 : UInt64(entry.pageCount)))
+            sum + Int(UInt32(clamping: entry.changedPages)) + (entry.fullCopy.id == nil ? 0 : Int(entry.pageCount))
         }
         var done = 0
         // The lists of the rounds differ a little.
