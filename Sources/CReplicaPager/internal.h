@@ -460,8 +460,6 @@ typedef struct rp_checksums {
     atomic_ullong damage; // kind << 32 | page
 } rp_checksums;
 
-uint64_t rp_digest_term(uint32_t pgno, uint32_t checksum);
-uint64_t rp_digest_of_sum(uint64_t sum, uint32_t nPage);
 int rp_checksums_open(rp_database *database, const rp_options *options); // initialize the mutex first
 void rp_checksums_close(rp_checksums *checksums);
 int rp_checksums_reserve(rp_checksums *checksums, uint32_t pgno);
