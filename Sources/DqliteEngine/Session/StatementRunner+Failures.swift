@@ -17,6 +17,9 @@ extension StatementRunner {
             error.message +=
                 ": an index does not match its table, perhaps because another version of SQLite has built it; "
                 + "run REINDEX, and \(SQLiteVersion.advice)"
+        } else if self.encoding == .protobuf, let limit = self.connection?.limit(meantBy: error.message) {
+            // Clients of the dqlite encoding can compare the whole message with SQLite's.
+            error.message += ": the limit is \(limit)"
         } else if error.isMalformedSchema {
             error.message += "; it may need a newer SQLite than \(SQLiteVersion.running); \(SQLiteVersion.advice)"
         }
