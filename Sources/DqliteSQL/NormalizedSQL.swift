@@ -25,6 +25,8 @@ package struct NormalizedSQL {
         /// The offset of its parenthesis in the output.
         var start: Int
         var followsIn: Bool
+        /// Whether it has the columns of a join.
+        var followsUsing: Bool
         /// Whether it is a row of VALUES or of a list.
         var isRow: Bool
         /// The row before it in the output, or `nil` if it is the first one.
@@ -32,10 +34,6 @@ package struct NormalizedSQL {
         var hasOnlyValues = true
     }
 
-    private static let operandPrefixes: [StaticString] = [
-        "SELECT", "WHERE", "AND", "OR", "NOT", "IS", "CASE", "WHEN", "THEN", "ELSE", "BETWEEN", "LIKE", "ON", "BY",
-        "HAVING", "LIMIT", "OFFSET", "DISTINCT", "ALL", "RETURNING",
-    ]
     private static let verbs: [StaticString] = [
         "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "VALUES", "CREATE", "ALTER", "DROP", "PRAGMA",
         "EXPLAIN", "BEGIN", "COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE", "VACUUM", "ANALYZE", "REINDEX",
@@ -45,6 +43,10 @@ package struct NormalizedSQL {
     private var output: [UInt8] = []
     private var part = Part.start
     private var previous: SQLToken?
+    /// The token before ``previous``.
+    private var earlier: SQLToken?
+    /// Only a statement with unknown text in double quotes needs them.
+    private var declared: DeclaredNames?
     private var groups: [Group] = []
     /// The row that was closed last, as long as only a comma has followed it.
     private var lastRow: Range<Int>?
@@ -52,7 +54,7 @@ package struct NormalizedSQL {
     /// Returns the first statement of a text without its values.
     ///
     /// - Parameter isName: Returns whether the statement uses a table or a column with this name. SQLite takes other
-    ///   text in double quotes for a string.
+    ///   text in double quotes for a string, unless the statement declares it, or it is no operand.
     package static func bytes(of sql: UnsafeRawBufferPointer, isName: ([UInt8]) -> Bool) -> [UInt8] {
         var normalized = Self(sql: sql)
         normalized.output.reserveCapacity(min(sql.count, 1024))
@@ -77,7 +79,7 @@ package struct NormalizedSQL {
         if let previous, previous.range.upperBound < token.range.lowerBound, self.output.last != UInt8(ascii: " ") {
             self.output.append(UInt8(ascii: " "))
         }
-        defer { self.previous = token }
+        defer { (self.previous, self.earlier) = (token, self.previous) }
         guard !self.beginsBody(token) else {
             self.output += (self.output.last == UInt8(ascii: " ") ? "…" : " …").utf8
             return false
@@ -132,7 +134,7 @@ package struct NormalizedSQL {
         }
     }
 
-    private func isValue(_ token: SQLToken, before next: SQLToken?, _ isName: ([UInt8]) -> Bool) -> Bool {
+    private mutating func isValue(_ token: SQLToken, before next: SQLToken?, _ isName: ([UInt8]) -> Bool) -> Bool {
         switch token.kind {
         case .string, .blob, .number, .parameter: return true
         case _ where self.part == .savepoint:
@@ -144,10 +146,12 @@ package struct NormalizedSQL {
             return isLiteral && !self.follows("IS") && !self.follows("NOT")
         case .quotedName:
             guard self.part == .ordinary, self.sql[token.range.lowerBound] == UInt8(ascii: "\"") else { return false }
-            if self.follows(symbol: ".") || self.follows("AS") || next?.isSymbol(".", in: self.sql) == true {
-                return false
-            }
-            return !isName(token.unquoted(in: self.sql))
+            guard let previous, DeclaredNames.mayBeOperand(after: previous, self.earlier, in: self.sql),
+                next?.isSymbol(".", in: self.sql) != true, self.groups.last?.followsUsing != true,
+                !isName(token.unquoted(in: self.sql))
+            else { return false }
+            if self.declared == nil { self.declared = DeclaredNames(in: self.sql) }
+            return self.declared?.contains(token) != true
         default: return false
         }
     }
@@ -158,14 +162,14 @@ package struct NormalizedSQL {
             return false
         }
         if self.previous?.kind == .symbol { return !self.follows(symbol: ")") }
-        return Self.operandPrefixes.contains { self.follows($0) }
+        return DeclaredNames.operandPrefixes.contains { self.follows($0) }
     }
 
     private mutating func open(after lastRow: Range<Int>?) {
         let beginsList = self.follows(symbol: "(") && self.groups.last?.followsIn == true
         self.groups.append(
             Group(
-                start: self.output.count, followsIn: self.follows("IN"),
+                start: self.output.count, followsIn: self.follows("IN"), followsUsing: self.follows("USING"),
                 isRow: lastRow != nil || beginsList || self.follows("VALUES"), previousRow: lastRow))
         self.output.append(UInt8(ascii: "("))
     }

@@ -74,11 +74,30 @@ import Testing
             (["SAVEPOINT secret"], "SAVEPOINT ?"), (["ROLLBACK TO \"secret\""], "ROLLBACK TO ?"),
             (["RELEASE SAVEPOINT secret"], "RELEASE SAVEPOINT ?"),
             (["SELECT 'O'Secret secret'", "select secret", "SELECT 1 FROM secret"], "SELECT … -- not compiled"),
-            (["secret", "'secret"], "… -- not compiled"),
+            (["secret", "'secret", #"ATTACH "secret" AS "secret""#, #"DETACH "secret""#], "… -- not compiled"),
         ]
         for (statements, label) in cases {
             for sql in statements { #expect(self.labels(of: sql) == [label], "\(sql)") }
         }
+    }
+
+    /// The label must be the statement again if each `?` gets its value.
+    @Test func quotedNamesStayAndQuotedStringsDoNot() {
+        let statements: [String] = [
+            #"SELECT count(*) FROM "t" "t0" WHERE "t0"."id" > "secret""#,
+            #"SELECT id "a", (name) "b", "order" "c", "secret" "d" FROM t "e" ORDER BY "A", "b", "secret""#,
+            #"SELECT count(*) AS total, name AS "n" FROM t GROUP BY "n" ORDER BY "total""#,
+            #"WITH "c"("a", b) AS (SELECT "secret", "secret"), "d" AS NOT MATERIALIZED (SELECT id FROM t) "#
+                + #"SELECT "a", "b" FROM "c", "d" WHERE "a" IN "d""#,
+            #"WITH c AS (SELECT ("secret")), d AS (SELECT lower("secret") AS e) SELECT "e" FROM c, "d""#,
+            #"SELECT "rowid", rank() OVER "w" FROM t WINDOW "w" AS (ORDER BY "secret" COLLATE "nocase")"#,
+            #"SELECT "secret" FROM log "l" INDEXED BY "sqlite_autoindex_log_1" JOIN log "r" USING ("a")"#,
+            #"SELECT CAST("secret" AS "text"), name IS NOT DISTINCT FROM "secret" FROM t"#,
+            #"SELECT name GLOB "secret", name LIKE "secret", CASE "secret" WHEN "secret" THEN "secret" END "a" FROM t"#,
+            #"SELECT sum(id) OVER (ROWS "secret" PRECEDING), name LIKE "secret" ESCAPE "secret" FROM t LIMIT "secret""#,
+            #"SELECT id FROM t WHERE name BETWEEN "secret" AND "secret" AND NOT "secret" OR name IS "secret""#,
+        ]
+        for sql in statements { #expect(self.labels(of: sql) == [sql.replacing(#""secret""#, with: "?")]) }
     }
 
     @Test func longStatementsStayApartAndKeepTheirEnds() throws {
