@@ -1,6 +1,5 @@
 #if ConfigurationSupport
     public import Configuration
-    import DqliteNode
 
     extension DqliteConfiguration {
         /// Creates the configuration that a reader of swift-configuration describes. This needs the package trait
@@ -15,16 +14,19 @@
         /// - Parameter reader: A reader for the scope of these keys, such as `config.scoped(to: "dqlite")`.
         public init(reader: ConfigReader) {
             let snapshot: ConfigSnapshotReader = reader.snapshot()
-            var variables: [String: String] = [:]
-            for setting in Setting.all { variables[setting.variable] = snapshot.text(of: setting) }
-            self.init(variables: variables)
+            let provided = ProvidedSettings { name, isSecret in
+                let key = ConfigKey([name])
+                return snapshot.text(of: key, isSecret).map { ($0, reader.provider(of: key)) }
+            }
+            self.init(variables: [:], fallbacks: provided.sources)
+            self.problem = provided.problem ?? self.problem
             guard self.problem == nil else { return }
-            if variables["DQLITE_DATA", default: ""].isEmpty {
+            if !provided.has("DQLITE_DATA") {
                 self.problem = """
                     the ConfigReader has no key "data"; set it to the data directory, and pass a reader for its \
                     scope, such as config.scoped(to: "dqlite")
                     """
-            } else if !variables["DQLITE_ADDRESS", default: ""].isEmpty, self.node.start == .automatic {
+            } else if provided.has("DQLITE_ADDRESS"), self.node.start == .automatic {
                 self.problem = """
                     the ConfigReader has the key "address", but neither "members" nor "join"; check their spelling, \
                     or set "members" to that address to run alone
@@ -33,19 +35,26 @@
         }
     }
 
+    extension ConfigReader {
+        /// Returns the position of the first provider that has a key.
+        ///
+        /// Some settings have several keys, and a reader has no API that tells which of them comes first. If a version
+        /// of the library stores its providers elsewhere, this returns 0, and two values for a setting are an error.
+        fileprivate func provider(of key: ConfigKey) -> Int {
+            let mirror = Mirror(reflecting: self)
+            let providers = mirror.descendant("storage", "provider", "storage", "providers") as? [any ConfigProvider]
+            let scope = mirror.descendant("keyPrefix") as? AbsoluteConfigKey
+            let whole: AbsoluteConfigKey = scope?.appending(key) ?? AbsoluteConfigKey(key)
+            return providers?.firstIndex { provider in
+                // A value of another type causes an error.
+                do { return try provider.value(forKey: whole, type: .string).value != nil } catch { return true }
+            } ?? 0
+        }
+    }
+
     extension ConfigSnapshotReader {
         /// Returns the value as it would appear in a variable, or `nil` if no provider has the key.
-        fileprivate func text(of setting: Setting) -> String? {
-            let words: [Substring] = setting.variable.dropFirst("DQLITE_".count).split(separator: "_")
-            let capitalized: [String] = words.dropFirst().map { $0.prefix(1) + $0.dropFirst().lowercased() }
-            let isSecret: Bool = setting.variable.hasSuffix("_SECRET")
-            let text: String? = self.text(of: ConfigKey([words[0].lowercased() + capitalized.joined()]), isSecret)
-            // A provider of variables finds no end of a word after a digit, so `s3Region` is DQLITE_S3REGION for it.
-            guard text == nil, words.dropLast().contains(where: { $0.last?.isNumber == true }) else { return text }
-            return self.text(of: ConfigKey([words.joined(separator: "_").lowercased()]), isSecret)
-        }
-
-        private func text(of key: ConfigKey, _ isSecret: Bool) -> String? {
+        fileprivate func text(of key: ConfigKey, _ isSecret: Bool) -> String? {
             // A reader treats a value of another type as missing, so ask for each type.
             if let text = self.string(forKey: key, isSecret: isSecret) { return text }
             if let number = self.int(forKey: key, isSecret: isSecret) { return String(number) }

@@ -122,7 +122,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
         let path = CommandSettings.path(flag: self.settingsFile)
         let file = try path.map { try CommandSettings(file: $0) } ?? CommandSettings()
-        var settings = try self.storage.node(file: file.backupVariables, with: [.backupTo]).continuousBackup
+        var settings = try self.storage.node(file: file, with: self.from == nil ? [.backupTo] : []).continuousBackup
         settings.location = self.from ?? settings.location
         guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }
         return settings

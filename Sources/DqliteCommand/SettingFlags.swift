@@ -69,11 +69,13 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
 
     /// Returns the configuration with the flags, and with the variables of the group and of `others`.
     ///
-    /// - Parameter file: The variables of a settings file, which count where the environment has no value.
-    func node(file: [String: String] = [:], with others: [Setting] = []) throws -> DqliteNodeConfiguration {
+    /// - Parameter file: A node's settings file, of which the same variables count.
+    func node(file: CommandSettings = CommandSettings(), with others: [Setting] = []) throws -> DqliteNodeConfiguration
+    {
         let names = (Group.settings + others).map(\.variable)
-        let variables = NodeCommand.environment.filter { names.contains($0.key) }.merging(file) { $0.isEmpty ? $1 : $0 }
-        return try NodeSettings.program.reading(flags: self.values, variables: variables).node
+        let variables = NodeCommand.environment.filter { names.contains($0.key) }
+        return try NodeSettings.program.reading(flags: self.values, variables: variables, shared: file.keeping(names))
+            .node
     }
 
     private struct Key: CodingKey {
@@ -88,7 +90,7 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
 extension SettingFlags where Group == TLSSettings {
     /// Returns the certificates that the flags, the variables, or the file name, or `nil` if there are none.
     func configuration(file: CommandSettings) throws -> DqliteTLSConfiguration? {
-        guard let tls = try self.node(file: file.tlsVariables).tls else { return nil }
+        guard let tls = try self.node(file: file).tls else { return nil }
         // Report a wrong path at once, and not after a search for the leader.
         _ = try TLSCredentials.context(for: tls)
         return tls

@@ -34,6 +34,13 @@
             #expect(configuration.node.weight == 7 && configuration.node.dataDirectory == "notes")
         }
 
+        @Test func firstProviderWinsWhateverTheSpelling() {
+            let file = InMemoryProvider(values: ["dqlite.data": "notes", "dqlite.s3Region": "file"])
+            let variables = EnvironmentVariablesProvider(environmentVariables: ["DQLITE_S3_REGION": "variable"])
+            #expect(self.read(variables, file).node.continuousBackup.s3.region == "variable")
+            #expect(self.read(file, variables).node.continuousBackup.s3.region == "file")
+        }
+
         /// swift-configuration derives the names of variables from the keys.
         @Test(arguments: Setting.all.map(\.variable))
         func everyVariableKeepsItsName(variable: String) {

@@ -17,6 +17,47 @@ import Testing
 
     private func read(_ text: String) throws -> NodeSettings { try self.read(Data(text.utf8)) }
 
+    @Test(arguments: ["secret", "previous-secret"]) func firstSourceWithEitherFormOfASecretWins(name: String) throws {
+        try withTemporaryDirectory { path in
+            let variable: String = "DQLITE_" + name.uppercased().replacing("-", with: "_")
+            try "from a secret file".write(toFile: path + "/secret", atomically: true, encoding: .utf8)
+            func winner(flags: [String: [String]] = [:], _ variables: [String: String], _ line: String) throws -> String
+            {
+                try line.write(toFile: path + "/settings", atomically: true, encoding: .utf8)
+                let node = try NodeSettings.program.reading(
+                    flags: flags, variables: variables, file: path + "/settings"
+                )
+                .node
+                return String(decoding: (name == "secret" ? node.secret : node.previousSecret) ?? [], as: UTF8.self)
+            }
+            let (file, literal) = ([variable + "_FILE": path + "/secret"], [variable: "from a variable"])
+            #expect(try winner(flags: [name + "-file": [path + "/secret"]], literal, "") == "from a secret file")
+            #expect(try winner(file, variable + "=from a line") == "from a secret file")
+            #expect(try winner(literal, variable + "_FILE=/missing") == "from a variable")
+            #expect(try winner(file.merging(literal) { $1 }, "") == "from a variable")
+        }
+    }
+
+    /// `docker run --env-file` passes on all of a line after its equals sign.
+    @Test func commentInAVariableIsNoPartOfItsValue() throws {
+        func read(_ name: String, _ value: String) throws -> DqliteNodeConfiguration {
+            try NodeSettings.program.reading(variables: [name: value]).node
+        }
+        for name in ["DQLITE_BACKUP_TO", "DQLITE_DATA", "DQLITE_BACKUP_DIR", "DQLITE_S3_REGION"] {
+            for value in ["s3://vault/shop   # nightly", "\"shop\"\t# nightly"] {
+                let error = #expect(throws: DqliteNodeError.self) { try read(name, value) }
+                #expect(error?.message.hasPrefix("\(name) contains a comment") == true)
+            }
+        }
+        #expect(try read("DQLITE_BACKUP_TO", "'s3://vault/shop #1'").continuousBackup.location == "s3://vault/shop #1")
+        #expect(try read("DQLITE_BACKUP_TO", "s3://vault/shop#1").continuousBackup.location == "s3://vault/shop#1")
+        #expect(try read("DQLITE_SECRET", "a # b").secret == Array("a # b".utf8))
+        try withTemporaryDirectory { path in
+            try FileManager.default.createDirectory(atPath: path + "/a # b", withIntermediateDirectories: false)
+            #expect(try read("DQLITE_DATA", path + "/a # b").dataDirectory == path + "/a # b")
+        }
+    }
+
     @Test(arguments: [
         "DQLITE_DATA=my data", "DQLITE_DATA = my data \r\n", "\u{FEFF}DQLITE_DATA=my data\n", "\tDQLITE_DATA=my data",
         "export DQLITE_DATA='my data'", "DQLITE_DATA=\"my data\"", "DQLITE_DATA=my data # the \"volume\"",

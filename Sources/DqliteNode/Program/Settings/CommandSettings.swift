@@ -10,10 +10,8 @@ package struct CommandSettings: Sendable {
 
     /// The members. Without them, the nodes to join and the node itself.
     package private(set) var addresses: [DqliteAddress] = []
-    /// The values for TLS, by the names of their variables.
-    package private(set) var tlsVariables: [String: String] = [:]
-    /// The same for the storage of the continuous backup.
-    package private(set) var backupVariables: [String: String] = [:]
+    /// The last line of each setting.
+    private(set) var values: [SettingValue] = []
 
     /// Creates the settings of an empty file.
     package init() {}
@@ -26,15 +24,19 @@ package struct CommandSettings: Sendable {
         for setting in relevant {
             if let value = values[setting.variable], !value.text.isEmpty { try setting.apply(value, &settings) }
         }
-        for setting in Setting.tls { self.tlsVariables[setting.variable] = values[setting.variable]?.text }
-        for setting in Setting.s3 + [.backupTo] {
-            self.backupVariables[setting.variable] = values[setting.variable]?.text
-        }
+        self.values = Setting.all.compactMap { values[$0.variable] }
         let listening = values[Setting.address.variable]?.text.isEmpty == false ? settings.node.address : nil
         var own = settings.node.advertisedAddress ?? listening
         if let host = own?.host, let port = own?.port, let loopback = ["0.0.0.0": "127.0.0.1", "::": "::1"][host] {
             own = .hostname(loopback, port: port)
         }
         self.addresses = settings.members ?? (settings.join ?? []) + [own].compactMap(\.self).filter { $0.port != 0 }
+    }
+
+    /// Returns the file with only the values of these variables.
+    package func keeping(_ variables: [String]) -> CommandSettings {
+        var kept: CommandSettings = self
+        kept.values.removeAll { !variables.contains($0.name) }
+        return kept
     }
 }

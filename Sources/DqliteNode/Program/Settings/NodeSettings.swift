@@ -32,18 +32,25 @@ package struct NodeSettings: Sendable {
         }
     }
 
-    /// Returns these settings with the values that a user wrote. Flags override variables, which override the file.
+    /// Returns these settings with the values that a user wrote. The first source that has a setting wins. The order is
+    /// `flags`, `variables`, `fallbacks`, `shared`, and `file`.
     ///
     /// - Parameters:
     ///   - flags: The values of each flag by the name of its setting, or `nil` if the program has no flags.
     ///   - variables: The environment.
+    ///   - fallbacks: Further sources of variables.
+    ///   - shared: The part of a node's settings file that a command uses.
     ///   - file: The path of a settings file, unless a flag or a variable names it.
     package func reading(
-        flags: [String: [String]]? = nil, variables: [String: String] = [:], file: String? = nil
+        flags: [String: [String]]? = nil, variables: [String: String] = [:], fallbacks: [[String: String]] = [],
+        shared: CommandSettings = CommandSettings(), file: String? = nil
     ) throws -> NodeSettings {
         var settings = self
         var values = Self.values(ofFlags: flags ?? [:])
-        settings.add(variables.sorted { $0.key < $1.key }.map(Self.value), to: &values)
+        for source in [variables] + fallbacks {
+            settings.add(source.sorted { $0.key < $1.key }.map(Self.value), to: &values)
+        }
+        settings.add(shared.values, to: &values)
         if let path = values[Setting.settingsFile.name]?.text ?? file {
             settings.add(try settings.values(inFile: path), to: &values)
         }
@@ -53,6 +60,7 @@ package struct NodeSettings: Sendable {
             guard setting.name == Setting.secret.name || !value.text.contains(Setting.secret.variable + "=") else {
                 throw value.error("\(value.name) contains the setting \(Setting.secret.variable); separate the two")
             }
+            try Self.checkHasNoComment(value)
             try setting.apply(value, &settings)
         }
         for setting in Setting.all {
@@ -122,6 +130,17 @@ package struct NodeSettings: Sendable {
         SettingValue(name: variable.key, text: String(variable.value.trimmed.unquoted), literal: variable.value)
     }
 
+    /// Rejects a variable that would have another value in a settings file, because the same tools pass comments on.
+    /// Removing the comment instead would move the backup of a node that has used the whole text.
+    private static func checkHasNoComment(_ value: SettingValue) throws(DqliteNodeError) {
+        guard value.place == nil, value.name.hasPrefix("DQLITE_"), !value.name.hasSuffix("_SECRET"),
+            value.text.contains("#"), let plain = SettingsFile.withoutQuotesAndComment(value.literal[...]),
+            plain != value.text, !Files.isReachable(value.text), !Files.isReachable(value.literal)
+        else { return }
+        throw value.error(
+            "\(value.name) contains a comment; remove it, or put quotes around the value if the # is a part of it")
+    }
+
     private mutating func values(inFile path: String) throws -> [SettingValue] {
         var values: [String: SettingValue] = [:]
         for value in try SettingsFile.read(path, from: self.files) where !Self.isFromKubernetes(value.name) {
@@ -150,10 +169,12 @@ package struct NodeSettings: Sendable {
         if values[Setting.members.name] != nil || values[Setting.join.name] != nil {
             overridden += [.members, .join, .memberCount]
         }
-        if values[Setting.secret.name] != nil || values[Setting.secretFile.name] != nil {
-            overridden += [.secret, .secretFile]
-        } else if source.contains(where: { $0.name == Setting.secret.variable }) {
-            overridden += [.secretFile]
+        for (secret, file) in [(Setting.secret, Setting.secretFile), (.previousSecret, .previousSecretFile)] {
+            if values[secret.name] != nil || values[file.name] != nil {
+                overridden += [secret, file]
+            } else if source.contains(where: { $0.name == secret.variable && !$0.text.isEmpty }) {
+                overridden += [file]
+            }
         }
         for value in source where value.name.hasPrefix("DQLITE_") && !Self.isFromKubernetes(value.name) {
             guard let setting = Setting.all.first(where: { $0.variable == value.name }) else {

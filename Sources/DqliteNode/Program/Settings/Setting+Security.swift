@@ -60,7 +60,7 @@ extension Setting {
         help: "The secret of the cluster. Line breaks at its end do not count."
     ) { value, settings in settings.node.clusterSecret = Self.secret(in: value) }
 
-    private static let previousSecretFile = Setting(
+    static let previousSecretFile = Setting(
         "previous-secret-file", property: "previousSecret",
         help: "A file with the secret that the new one replaces. Set it until all nodes have the new one."
     ) { value, settings in settings.node.previousSecret = try Self.secret(inFile: value, settings) }

@@ -38,7 +38,7 @@ enum SettingsFile {
     }
 
     /// Returns `nil` if the quotes are not around the whole value.
-    private static func withoutQuotesAndComment(_ value: Substring) -> Substring? {
+    static func withoutQuotesAndComment(_ value: Substring) -> Substring? {
         let trimmed = value.trimmed
         guard let quote = trimmed.first, quote == "\"" || quote == "'" else {
             // As in a shell, a comment begins only after white space.
