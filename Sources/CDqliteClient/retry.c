@@ -78,7 +78,10 @@ int dqlc_run_first(dqlite_client *client, Dqlite__Request *request, Dqlite__Resp
     call.cancellation = client->call.cancellation;
     client->call = call;
     if (status != DQLITE_CLIENT_OK) return status;
-    if (call.cancellation) return dqlc_fail(&client->error, call.cancellation, "the request was not sent");
+    if (call.cancellation) {
+        const char *limit = call.cancellation == DQLITE_CLIENT_TIMEOUT ? " in time" DQLC_CALL_LIMIT : "";
+        return dqlc_fail(&client->error, call.cancellation, "the request was not sent%s", limit);
+    }
     return client->link ? status
                         : dqlc_fail(&client->error, DQLITE_CLIENT_CONNECTION_LOST, "the connection was closed");
 }

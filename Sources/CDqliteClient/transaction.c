@@ -173,8 +173,9 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
             // The next step of an undone write must not report its success.
             if (stmt->traits.may_return_rows) dqlc_reset_quietly(stmt);
         }
-        // The transaction would keep the write lock until the last row has arrived.
-        if (client->may_have_written || client->has_begun_with_lock) dqlc_cancel_unread(client);
+        // A writer would keep the lock until the last row has arrived. A reader receives as many rows as it can.
+        bool may_hold_lock = client->may_have_written || client->has_begun_with_lock;
+        if (may_hold_lock || dqlc_enter(client) != DQLITE_CLIENT_OK) dqlc_cancel_unread(client);
         // A ROLLBACK that times out costs the session.
         int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
         if (deadline < earliest) deadline = earliest;

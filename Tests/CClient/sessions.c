@@ -144,6 +144,13 @@ static void rollback_without_a_lock_keeps_all_rows(dqlite_client *client) {
     for (int row = 2; row <= 2000; row++) ROW(stmt);
     DONE(stmt);
     dqlite_client_finalize(stmt);
+    // Rows that do not fit into memory cost only their query.
+    stmt = prepare(client, NUMBERS "SELECT zeroblob(1000000) FROM n");
+    OK(dqlite_client_exec(client, "BEGIN"));
+    ROW(stmt);
+    dqlite_client_rollback(client);
+    CHECK(integer(client, "SELECT 1") == 1);
+    dqlite_client_finalize(stmt);
 }
 
 static void repeated_statement_starts_again(dqlite_client *client) {
