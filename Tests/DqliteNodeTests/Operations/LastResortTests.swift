@@ -18,13 +18,18 @@ import Testing
 
     @Test func importAcceptsTheFolderOfASalvage() async throws {
         try await withTemporaryDirectoryAsync { path in
-            try await Tool.withNode(in: path) { _ = try await self.sql(Self.table, in: "My Shop", on: $0) }
+            let names: [String] = ["My Shop", "a\tb", "a\nb", "a\rb", "\u{FEFF}a", "50%41"]
+            try await Tool.withNode(in: path) { node in
+                for name in names { _ = try await self.sql(Self.table, in: name, on: node) }
+            }
             try #require(try await Tool.run(["salvage", "--data-dir", path + "/node", path + "/out"]).status == 0)
             try FileManager.default.removeItem(atPath: path + "/node")
             let result = try await Tool.run(["import", "--data-dir", path + "/node", "--all", path + "/out"])
             try #require(result.status == 0, "\(result)")
             try await Tool.withNode(in: path) { node async throws in
-                #expect(try await self.sql("SELECT n FROM t", in: "My Shop", on: node).contains("4711"))
+                for name in names {
+                    #expect(try await self.sql("SELECT n FROM t", in: name, on: node).contains("4711"))
+                }
             }
         }
     }
@@ -64,6 +69,45 @@ import Testing
                 #expect(
                     try await self.sql("UPDATE t SET n = n + 1 RETURNING n", in: "other", on: process).contains("4712"))
             }
+        }
+    }
+
+    @Test(arguments: ["damaged-moving", "installing"])
+    func importRefusesADirectoryWhoseDataTheNextStartReplaces(folder: String) async throws {
+        try await withTemporaryDirectoryAsync { path in
+            try PlainSQLite.rows(in: path + "/file", Self.table)
+            try FileManager.default.createDirectory(atPath: "\(path)/node/\(folder)", withIntermediateDirectories: true)
+            let result = try await Tool.run(["import", "--data-dir", path + "/node", "shop", path + "/file"])
+            #expect(result.status == 1 && result.errors.contains("already in use"), "\(result)")
+            #expect(try FileManager.default.subpathsOfDirectory(atPath: path + "/node") == [folder])
+        }
+    }
+
+    /// Docker kills a node after 10 seconds, which is as long as the node waits for requests.
+    @Test(.realTime("an endless query"))
+    func stoppingNodeStoresItsChangesBeforeItsRequestsHaveEnded() async throws {
+        try await withTemporaryDirectoryAsync { path in
+            let backup: [String] = ["--backup-to", path + "/backup", "--backup-to-interval", "1min"]
+            let node = try Tool.start(ChildProcess.nodeArguments(in: path + "/node") + backup)
+            defer { node.kill() }
+            _ = try await node.ready()
+            let members: [String] = ["--members", "\(node.address)"]
+            let endless = "WITH RECURSIVE n (x) AS (SELECT 1 UNION ALL SELECT x FROM n) SELECT count(*) FROM n"
+            let query = try Tool.start(["sql"] + members + ["other", endless])
+            defer { query.kill() }
+            try await BackupSite.wait {
+                try await Tool.run(["session", "list"] + members).output.contains("RECURSIVE")
+            }
+            // Otherwise, this client would give up as soon as the node ignores its liveness check.
+            query.signal(SIGSTOP)
+            _ = try await self.sql(Self.table, in: "shop", on: node)
+            let start: ContinuousClock.Instant = .now
+            node.signal(SIGTERM)
+            while try await Tool.run(["restore", "--from", path + "/backup", "shop", path + "/out"]).status != 0 {
+                try #require(.now - start < .seconds(9))
+            }
+            #expect(node.isRunning)
+            #expect(try PlainSQLite.rows(in: path + "/out", "SELECT n FROM t") == ["4711"])
         }
     }
 }

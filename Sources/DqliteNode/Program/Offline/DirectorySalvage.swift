@@ -58,7 +58,7 @@ package struct DirectorySalvage {
                 try self.save(StoredDatabase(key, in: data), in: position == 0 ? output : output + "/damaged")
             }
         }
-        for (folder, names) in self.saved { try BackupFolder.writeList(of: names, in: folder) { $0 + ".db" } }
+        for (folder, names) in self.saved { try BackupFolder.writeList(of: names, in: folder, file: Self.fileName) }
         try Files.remove(mark)
     }
 
@@ -88,6 +88,12 @@ package struct DirectorySalvage {
             throw DqliteNodeError(.dataDirectory, "\(output) is inside \(path); name a directory outside of it")
         }
         if !exists { try Files.makeDirectory(output) }
+    }
+
+    /// Returns the name of a database's file, which has its name if the list of the databases can hold that.
+    private static func fileName(of database: String) -> String {
+        let isPlain: Bool = !database.unicodeScalars.contains { $0.value < 0x20 || $0 == "\u{FEFF}" }
+        return isPlain ? database + ".db" : BackupFolder.fileName(of: database)
     }
 
     private mutating func lose(_ line: String) {
@@ -161,7 +167,8 @@ package struct DirectorySalvage {
         }
         let folder = plan.suspicion == nil ? output : output + "/unverified"
         for path in [output, folder] where try !Files.exists(path) { try Files.makeDirectory(path) }
-        let (copy, rebuilt, path) = (folder + "/pages.partial", folder + "/rows.partial", "\(folder)/\(name).db")
+        let (copy, rebuilt) = (folder + "/pages.partial", folder + "/rows.partial")
+        let path: String = folder + "/" + Self.fileName(of: name)
         defer { for path in [copy, rebuilt, rebuilt + "-journal"] { try? Files.removeTree(path) } }
 
         let (image, isLost) = try database.write(plan.checksums, to: copy)
