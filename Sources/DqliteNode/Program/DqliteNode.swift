@@ -228,7 +228,14 @@ public final class DqliteNode: Service {
                 self.outage.begin(after: member)
                 self.member.withLock { $0 = nil }
                 self.clients.withLock { $0 = nil }
-                await self.shutDown(socket, connections)
+                await withDiscardingTaskGroup { group in
+                    // A supervisor may kill the process while it waits for a long request.
+                    if member.state.current.failure == nil {
+                        group.addTask { await member.backup.status.storeChanges(within: .seconds(5)) }
+                    }
+                    await self.shutDown(socket, connections)
+                    group.cancelAll()
+                }
                 member.backup.status.change { $0.isEnding = true }
                 if member.state.current.failure == nil { await member.backup.status.storeChanges(within: .seconds(5)) }
             }
