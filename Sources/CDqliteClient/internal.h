@@ -266,7 +266,7 @@ struct dqlc_callback {
     int depth;
 };
 
-// What a session needs to renew itself.
+// The state with which a session renews itself.
 struct dqlc_renewal {
     // The SQL that begins each session, or NULL if the session does not renew itself.
     char *setup;

@@ -89,7 +89,7 @@ static void each_run_gets_its_own_rows(dqlite_client *client) {
 struct script {
     int value;
     const char *calls[6];
-    // What the last call has returned.
+    // The result of the last call.
     int status;
 };
 

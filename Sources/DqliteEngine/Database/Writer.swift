@@ -62,7 +62,7 @@ final class Writer: @unchecked Sendable {
         if self.connection.hasChanges, let change = self.change { self.connection.resetChanges(explaining: change) }
     }
 
-    /// Does the same even if the table of that statement is gone. This is slower, because SQLite reads the schema again.
+    /// Does the same even if the table of that statement is gone. This is slower, because it reads the schema again.
     func clearChanges() throws(EngineError) {
         self.forgetChanges()
         let connection = self.connection

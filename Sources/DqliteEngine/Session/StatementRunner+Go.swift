@@ -40,7 +40,7 @@ extension StatementRunner {
     func checkAbandonedTransaction(before statement: Statement, on connection: Connection) throws(EngineError) {
         guard self.goTransaction == .abandoned else { return }
         guard statement.traits.contains(.isTransactionControl), SQLText.hasRollback(statement.sql) else {
-            // With this code, `database/sql` discards the connection. It repeats the call only if it is one of the pool.
+            // With this code, `database/sql` discards the connection. It repeats only the calls of the pool.
             throw EngineError(
                 code: FailureCode.notLeader,
                 message: "the statement was not run, because an earlier request could not commit its transaction, "

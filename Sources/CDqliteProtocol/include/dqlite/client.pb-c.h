@@ -1182,7 +1182,7 @@ struct  Dqlite__StatementEnd
 
 
 /*
- * What a session holds apart from its transaction and its prepared statements.
+ * The state of a session, apart from its transaction and its prepared statements.
  */
 struct  Dqlite__SessionState
 {

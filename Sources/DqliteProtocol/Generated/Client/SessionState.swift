@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// What a session holds apart from its transaction and its prepared statements.
+/// The state of a session, apart from its transaction and its prepared statements.
 public struct SessionState: Hashable, Sendable {
     /// Zero in a new session. It rises whenever the session may have got a setting, a TEMP object, or other TEMP rows.
     public var version: UInt64
