@@ -112,7 +112,7 @@ class Cursor:
         connection = self.connection
         with connection._lock:
             statement = self._prepare(sql)
-            if not statement or statement.verb not in CHANGING_VERBS:
+            if not statement or statement.only_reads or statement.verb not in (*CHANGING_VERBS, "WITH"):
                 raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
             total, has_run, has_committed = 0, False, False
             try:
@@ -131,7 +131,8 @@ class Cursor:
                 raise
             finally:
                 connection._put_back(statement)
-            self.rowcount = total
+            if statement.verb in CHANGING_VERBS:
+                self.rowcount = total
         return self
 
     def executescript(self, script: str, /) -> Self:

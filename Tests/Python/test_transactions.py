@@ -35,6 +35,18 @@ class Outcomes(NodeTest):
         self.fails(dqlite.IntegrityError, "not committed", connection.write, lambda c: c.executemany(INSERT, [[3]] * 2))
         self.assertEqual(self.stored(), [1])
 
+    def test_executemany_with_a_common_table_expression(self):
+        def run(c):
+            cursor = c.executemany("WITH v(x) AS (SELECT ?) INSERT INTO t SELECT x FROM v", [[1], [2]])
+            self.assertRaises(c.ProgrammingError, c.executemany, "WITH v(x) AS (SELECT ?) SELECT x FROM v", [[1]])
+            return cursor.rowcount, c.in_transaction, c.execute("SELECT x FROM t").fetchall()
+
+        with contextlib.closing(sqlite3.connect(":memory:")) as plain:
+            plain.execute("CREATE TABLE t (x UNIQUE)")
+            self.assertEqual(run(self.connect_with_table()), run(plain))
+        self.fails(dqlite.IntegrityError, "committed", self.connect().executemany, f"WITH v AS (SELECT 1) {INSERT}",
+                   [[3], [3]])
+
     def test_executemany_through_a_failover(self):
         def rows():
             yield from ([1], [2])
