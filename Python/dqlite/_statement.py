@@ -11,6 +11,10 @@ from ._errors import ProgrammingError
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
 _BLANKS = r"(?:[ \t\n\f\r\ufeff;]|--[^\n]*|/\*.*?(?:\*/|\Z))*+"
 _FIRST_WORD = re.compile(_BLANKS + r"(\w+|.?)", re.DOTALL)
+_NAME = r"""(?:"[^"]*")+|(?:'[^']*')+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+"""
+_DROP_TABLE = re.compile(
+    rf"{_BLANKS}DROP{_BLANKS}TABLE{_BLANKS}(?:IF{_BLANKS}EXISTS\b{_BLANKS})?"
+    rf"(?:(?:{_NAME}){_BLANKS}\.{_BLANKS})?({_NAME})", re.DOTALL | re.IGNORECASE)
 
 
 class _Indexable(Protocol):
@@ -25,6 +29,16 @@ def first_word(sql: str) -> str:
     """Returns the first word in uppercase, or "" if there is no statement."""
     match = _FIRST_WORD.match(sql)
     return match[1].upper() if match else ""
+
+
+def dropped_table(sql: str) -> str | None:
+    """Returns the name of the table without its quotes and schema, if the statement is DROP TABLE."""
+    if not (match := _DROP_TABLE.match(sql)):
+        return None
+    name = match[1]
+    if name[0] in "\"'`":
+        return name[1:-1].replace(name[0] * 2, name[0])
+    return name[1:-1] if name[0] == "[" else name
 
 
 class Statement:

@@ -20,6 +20,8 @@ from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
 
+from ._statement import dropped_table
+
 __all__ = ["Dialect", "read", "write"]
 
 T = TypeVar("T")
@@ -41,6 +43,34 @@ def _unwrap(connection: PoolProxiedConnection | dqlite.Connection) -> dqlite.Con
 
 def _needs_savepoints(connection: Connection) -> bool:
     return not connection.get_execution_options().get(_COMMITS_NOTHING)
+
+
+def _check_drop(connection: dqlite.Connection, sql: str) -> None:
+    """Refuses a DROP TABLE that would delete or change rows of another table.
+
+    Tools such as Alembic drop a table to rebuild it, and assume that foreign keys are off, as they are in sqlite3.
+    """
+    if (table := dropped_table(sql)) is None:
+        return
+    cursor = connection.cursor()
+    cursor.row_factory = None
+    if not cursor.execute("PRAGMA foreign_keys").fetchone()[0]:
+        return
+    if connection.autocommit is False and not connection.in_transaction:
+        # After the queries below, the DROP could no longer wait for the lock.
+        cursor.execute("BEGIN IMMEDIATE")
+    keys = cursor.execute("""
+        SELECT t.name, printf('SELECT 1 FROM main."%w" WHERE %s LIMIT 1', t.name,
+                              group_concat(printf('"%w" IS NOT NULL', k."from"), ' AND '))
+        FROM main.sqlite_schema AS t, pragma_foreign_key_list(t.name, 'main') AS k
+        WHERE t.type = 'table' AND t.name <> ?1 COLLATE NOCASE AND k."table" = ?1 COLLATE NOCASE
+            AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
+        GROUP BY t.name, k.id""", [table]).fetchall()
+    for child, query in keys:
+        if cursor.execute(query).fetchone():
+            raise dqlite.IntegrityError(
+                f"dropping the table {table} would delete or change rows of {child} through ON DELETE; to keep them, "
+                "add setup=PRAGMA foreign_keys=OFF to the options of the URL, or else delete them first")
 
 
 class Dialect(SQLiteDialect):
@@ -91,6 +121,13 @@ class Dialect(SQLiteDialect):
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         connection = _unwrap(dbapi_conn)
         return connection.isolation_level is None or connection.autocommit is True
+
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        _check_drop(cursor.connection, statement)
+        cursor.execute(statement, parameters)
+
+    def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
+        self.do_execute(cursor, statement, (), context)
 
     # Between transactions, a connection has the default mode of sqlite3, which event listeners and pings expect.
 

@@ -7,7 +7,7 @@ import threading
 import unittest
 
 from local_nodes import wait_until
-from sqlalchemy import ForeignKey, create_engine, event, exc, inspect, make_url, select, text
+from sqlalchemy import ForeignKey, MetaData, Table, create_engine, event, exc, inspect, make_url, select, text
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship, sessionmaker
 
 import dqlite
@@ -147,6 +147,48 @@ class Transactions(WithNode):
             add(connection, "a")
         write(engine, lambda session: add(session, "b"))
         self.expect("b")
+
+
+class Drops(WithNode):
+    def fill(self, action, key="1"):
+        self.addCleanup(self.other.executescript, 'DROP TABLE IF EXISTS "a child"; DROP TABLE IF EXISTS "Par""ent"')
+        self.other.executescript(f"""
+            CREATE TABLE "Par""ent" (id INTEGER PRIMARY KEY, up REFERENCES "Par""ent" ON DELETE CASCADE);
+            CREATE TABLE "a child" ("the key" REFERENCES [par"ent] ON DELETE {action});
+            INSERT INTO "Par""ent" VALUES (1, 1);
+            INSERT INTO "a child" VALUES ({key})""")
+
+    def children(self):
+        return self.other.execute('SELECT * FROM "a child"').fetchall()
+
+    def test_a_drop_changes_no_other_table(self):
+        def as_in_a_migration(connection):
+            connection.execute(select(Note))
+            connection.exec_driver_sql("PRAGMA foreign_keys = OFF")
+            connection.exec_driver_sql('/**/ drop table if exists main . -- x\n[PAR"ENT];')
+
+        def without_parameters(connection):
+            connection.execution_options(no_parameters=True).exec_driver_sql("DROP TABLE'Par\"ent'")
+
+        drop = Table('Par"ent', MetaData()).drop
+        for action, function in ("CASCADE", drop), ("SET NULL", as_in_a_migration), ("SET DEFAULT", without_parameters):
+            with self.subTest(action):
+                self.other.executescript('DROP TABLE IF EXISTS "a child"; DROP TABLE IF EXISTS "Par""ent"')
+                self.fill(action)
+                with self.assertRaisesRegex(exc.IntegrityError, "a child"), self.engine.begin() as connection:
+                    function(connection)
+                self.assertRaises(exc.IntegrityError, write, self.engine, lambda session: drop(session.connection()))
+                self.assertEqual(self.children(), [(1,)])
+
+    def test_a_drop_without_foreign_keys(self):
+        self.fill("CASCADE")
+        Table('Par"ent', MetaData()).drop(self.create(set_pragma))
+        self.assertEqual(self.children(), [(1,)])
+
+    def test_a_drop_to_which_no_other_row_refers(self):
+        self.fill("CASCADE", key="NULL")
+        Table('Par"ent', MetaData()).drop(self.engine)
+        self.assertEqual((self.children(), inspect(self.engine).has_table('Par"ent')), ([(None,)], False))
 
 
 class Failovers(WithNode):
