@@ -283,11 +283,16 @@ package final class Greeter: Sendable {
     /// - Returns: The connection. If the expected node does not respond or is rejected, the future fails and the
     ///   connection is closed.
     package func greet(_ channel: any Channel, expecting id: UInt64) -> EventLoopFuture<any Channel> {
+        self.meet(id, on: channel).map { _ in channel }
+    }
+
+    /// Like ``greet(_:expecting:)``, but returns the greeting of the other node.
+    func meet(_ id: UInt64, on channel: any Channel) -> EventLoopFuture<PeerHello> {
         self.introduce(to: channel, expecting: id).flatMapThrowing { other in
             do {
                 guard other.serverID == id else { throw PeerError.reached(other.serverID) }
                 try self.admit(other, .connecting)
-                return channel
+                return other
             } catch {
                 // If another node responds, log nothing, because the caller may know another address of the expected
                 // node.

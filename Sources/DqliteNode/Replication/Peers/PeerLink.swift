@@ -3,7 +3,6 @@ import DqliteFraming
 import DqliteProtocol
 import DqliteRaft
 import DqliteTransport
-import DqliteWire
 import Logging
 import NIOCore
 import NIOPosix
@@ -65,6 +64,9 @@ final class PeerLink: @unchecked Sendable {
     /// closes each connection causes no endless loop.
     private var probes = 0
     private let lastFailure = Mutex<String?>(nil)
+    private let lastGreeting: Mutex<PeerHello?> = Mutex(nil)
+    /// Whether the link is greeting the node at the address that it has named.
+    private var isChecking: Bool = false
     /// The number of frames that were passed to `write(_:)` since the connection was last writable.
     private var surplus = 0
 
@@ -87,6 +89,9 @@ final class PeerLink: @unchecked Sendable {
     /// Why the last attempt to connect failed, or `nil` if it did not fail.
     var failure: String? { self.lastFailure.withLock { $0 } }
 
+    /// The greeting of the other node, or `nil` if no connection is open.
+    var greeting: PeerHello? { self.lastGreeting.withLock { $0 } }
+
     func send(_ messages: [DqliteRaft.Message]) { self.eventLoop.execute { self.write(messages) } }
 
     /// Sends a read-index request or its result.
@@ -106,6 +111,26 @@ final class PeerLink: @unchecked Sendable {
             case .open(let channel): if !addresses.contains(self.address) { channel.close(promise: nil) }
             case .pausing: self.state = .closed
             case .closed, .connecting: break
+            }
+        }
+    }
+
+    /// If the connected node has named another address, and also responds there, continues with a connection to that
+    /// one. An old name can lead to the new machine of a member (rule 83).
+    func checkNamedAddress() {
+        self.eventLoop.execute {
+            guard let known = self.greeting, known.address != self.address, !self.isChecking else { return }
+            self.isChecking = true
+            self.greet(at: known.address).whenComplete { result in
+                self.isChecking = false
+                guard case .success(let (channel, other)) = result else { return }
+                // Both connections must lead to the same directory.
+                guard case .open(let old) = self.state, let current = self.greeting, other.address == current.address,
+                    other.directoryID == current.directoryID, other.moves == current.moves
+                else { return channel.close(promise: nil) }
+                (self.address, self.bulk) = (known.address, [])
+                self.opened(channel, to: other)
+                old.close(promise: nil)
             }
         }
     }
@@ -200,41 +225,35 @@ final class PeerLink: @unchecked Sendable {
 
     /// Connects to the first address at which the other node responds.
     ///
-    /// The link tries the next address only if no node accepts the connection, or if something else responds.
-    /// After any other failure, the expected node may still be at this address, and a node with the same ID at the next
-    /// address may be running with a copy of its data directory.
+    /// Any failure leads to the next address, because anything can listen at an old one (rule 51). If the node was only
+    /// slow, a copy of it at the next address gains no more than if the node were down.
     private func connect(to addresses: ArraySlice<String>) {
         guard let address = addresses.first else { return self.failed(PeerClientError.closed) }
         self.address = address
-        self.dial(address, self.eventLoop).flatMapErrorThrowing { throw Absence(reason: $0) }.flatMap { channel in
-            self.greeter.greet(channel, expecting: self.id.rawValue).flatMapErrorThrowing { error in
-                let isOther = (error as? PeerError)?.isOtherNode ?? (error is TLSFailure || error is WireError)
-                throw isOther ? Absence(reason: error) : error
-            }
-        }.whenComplete { result in
+        self.greet(at: address).whenComplete { result in
             switch result {
-            case .success(let channel): self.opened(channel)
-            case .failure(let absence as Absence) where addresses.count > 1 && !self.isStopped:
+            case .success(let (channel, other)): self.opened(channel, to: other)
+            case .failure(let error) where addresses.count > 1 && !self.isStopped:
                 self.logger.debug(
                     "Another node is not at its configured address",
-                    metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(address)", "error": "\(absence.reason)"])
+                    metadata: ["dqlite.peer": "\(self.id)", "peer.address": "\(address)", "error": "\(error)"])
                 self.connect(to: addresses.dropFirst())
-            case .failure(let absence as Absence):
-                if absence.reason is PeerError || absence.reason is TLSFailure {
-                    self.greeter.log(absence.reason, about: address)
+            case .failure(let error):
+                if (error as? PeerError)?.isOtherNode ?? (error is TLSFailure) {
+                    self.greeter.log(error, about: address)
                 }
-                self.failed(absence.reason)
-            case .failure(let error): self.failed(error)
+                self.failed(error)
             }
         }
     }
 
-    /// The reason why the other node is not at an address: no node accepts connections there, or something else does.
-    private struct Absence: Error {
-        var reason: any Error
+    private func greet(at address: String) -> EventLoopFuture<(any Channel, PeerHello)> {
+        self.dial(address, self.eventLoop).flatMap { channel in
+            self.greeter.meet(self.id.rawValue, on: channel).map { (channel, $0) }
+        }
     }
 
-    private func opened(_ channel: any Channel) {
+    private func opened(_ channel: any Channel, to other: PeerHello) {
         guard !self.isStopped else { return channel.close(promise: nil) }
         do {
             try channel.pipeline.syncOperations.addHandler(PeerLinkHandler(link: self))
@@ -246,6 +265,7 @@ final class PeerLink: @unchecked Sendable {
         self.pause = nil
         (self.failures, self.probes) = (0, 0)
         self.lastFailure.withLock { $0 = nil }
+        self.lastGreeting.withLock { $0 = other }
         self.reached(self.id, self.address)
         channel.closeFuture.hop(to: self.eventLoop).whenComplete { _ in self.closed(channel) }
         self.logger.debug("Connected to another node", metadata: ["dqlite.peer": "\(self.id)"])
@@ -257,6 +277,7 @@ final class PeerLink: @unchecked Sendable {
     private func closed(_ channel: any Channel) {
         guard case .open(let current) = self.state, current === channel else { return }
         self.bulk = []
+        self.lastGreeting.withLock { $0 = nil }
         self.probe()
     }
 
@@ -269,6 +290,7 @@ final class PeerLink: @unchecked Sendable {
 
     private func failed(_ error: any Error) {
         self.waiting = []
+        self.lastGreeting.withLock { $0 = nil }
         self.failures += 1
         let cause = error.connectionProblem
         self.lastFailure.withLock { $0 = cause }

@@ -1,3 +1,4 @@
+import DqliteProtocol
 package import DqliteRaft
 package import Logging
 package import NIOCore
@@ -133,16 +134,41 @@ package final class PeerTransport: RaftTransport {
         let node = self.greeter.node
         let own: Place = (NodeID(node.id), node.address, node.directory, node.moves)
         if isLeader {
+            self.seekMovedMembers(of: configuration)
             // A member can have a move to record at its configured address too, for example after an upgrade.
-            let changes: [ConfigurationChange] = (self.places + [own]).map {
-                .move($0.member, address: $0.address, $0.directory, $0.moves)
-            }
-            return changes.filter { (try? configuration.applying($0)) ?? configuration != configuration }
+            return (self.places + [own]).compactMap { Self.change(of: configuration, for: $0) }
         }
         guard let member = configuration[own.member], member.address != own.address else { return [] }
         // The greeting contains the address.
         for server in configuration.servers where server.id != own.member { self.greet(server.id) }
         return []
+    }
+
+    /// Tries to reach the members at their new addresses, if the messages of a leader alone would not lead there.
+    private func seekMovedMembers(of configuration: Configuration) {
+        for server in configuration.servers where server.id.rawValue != self.greeter.node.id {
+            let (link, addresses) = self.state.withLock { ($0.links[server.id], $0.addresses(of: server.id)) }
+            link?.checkNamedAddress()
+            if server.role == .spare, addresses.count > 1 { self.greet(server.id) }
+        }
+    }
+
+    /// Returns the change that records a place, or `nil` if it would change nothing.
+    private static func change(of configuration: Configuration, for place: Place) -> ConfigurationChange? {
+        let change = ConfigurationChange.move(place.member, address: place.address, place.directory, place.moves)
+        return (try? configuration.applying(change)) ?? configuration == configuration ? nil : change
+    }
+
+    /// Returns the places that connected members have named after a move, and that a configuration lacks.
+    func unrecordedPlaces(in configuration: Configuration) -> [Place] {
+        configuration.servers.compactMap { server -> Place? in
+            guard let node = self.state.withLock({ $0.links[server.id] })?.greeting else { return nil }
+            let place: Place = (
+                server.id, node.address, DirectoryID(rawValue: node.directoryID), Moves(bytes: node.moves)
+            )
+            let hasMoved: Bool = node.address != server.address || !node.moves.isEmpty
+            return hasMoved && Self.change(of: configuration, for: place) != nil ? place : nil
+        }
     }
 
     typealias Place = (member: NodeID, address: String, directory: DirectoryID?, moves: Moves)
