@@ -27,6 +27,11 @@ import Testing
         return try #require(survey.status)
     }
 
+    @Test func memberIsFoundByEachFormOfItsAddress() throws {
+        let status = try self.status { _ in }
+        #expect(["db2:9001", "[db2]:9001", "2", "db2"].map { status.member(named: $0)?.id } == [2, 2, 2, nil])
+    }
+
     @Test func onlyTheLeaderKnowsTheLagOfTheContinuousBackup() throws {
         func backup(leader: UInt64, on nodes: [UInt64]) throws -> DqliteClusterStatus.ContinuousBackup? {
             try self.status { report in
@@ -55,6 +60,18 @@ import Testing
             if !isMember { report.members.removeLast() }
         }
         #expect(status.removedNodes == (isMember ? [] : ["db3:9001"]))
+    }
+
+    /// Node 3 has moved. A voter that has not recorded that would accept the vote of the old directory.
+    @Test(arguments: [[], [1, 3], [1, 2, 3]] as [[UInt64]])
+    func moveNeedsAttentionUntilAllHaveRecordedIt(recorders: [UInt64]) throws {
+        let status = try self.status { report in
+            (report.serving, report.leaderID) = (report.serverID == 1, 1)
+            report.address = report.serverID == 3 ? "new:9001" : "db\(report.serverID):9001"
+            if recorders.contains(report.serverID) { report.members[2].address = "new:9001" }
+        }
+        #expect(status.isHealthy && status.needsAttention == (recorders.count < 3))
+        #expect(status.members.map(\.warnings.count) == [0, 0, recorders.count < 3 ? 1 : 0])
     }
 
     @Test func unappliedEntriesCountAsLag() throws {

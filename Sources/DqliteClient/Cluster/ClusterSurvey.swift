@@ -98,9 +98,29 @@ struct ClusterSurvey: Sendable {
             status.members[position].warnings = report.warnings + Self.differences(of: report, from: best.report)
             status.members[position].definitionWarnings = differences.warnings(about: report)
         }
+        for (position, member) in best.report.members.enumerated() {
+            if let warning = self.moveWarning(about: member, best.report) {
+                status.members[position].warnings.append(warning)
+            }
+        }
         status.clusterID = reports.compactMap { $0?.clusterID }.first { !$0.isEmpty }
         status.summary = status.leader == nil ? self.summaryWithoutLeader(status) : Self.summary(status)
         return status
+    }
+
+    /// Returns a warning if members list a node at another address than its own, because they would still accept the
+    /// vote of a directory that it has left behind (rule 83).
+    private func moveWarning(about node: MemberReport, _ best: NodeReport) -> String? {
+        let named: String = self.answer(of: node)?.report.address ?? ""
+        let address: String = named.isEmpty ? node.address : named
+        // A spare receives no configuration.
+        let unaware: [String] = best.members.filter { member in
+            guard member.role != .spare, let report = self.answer(of: member)?.report else { return false }
+            return report.members.contains { $0.serverID == node.serverID && $0.address != address }
+        }.map(\.address)
+        guard !unaware.isEmpty else { return nil }
+        return "its address \(address) is not recorded yet on \(unaware.joined(separator: " and ")); if it has left "
+            + "another machine, keep that one off"
     }
 
     /// Returns the differences between two nodes that would otherwise show only after a failover.

@@ -30,6 +30,7 @@ struct Reporter: Sendable {
             }
             report.describeMachine(of: self.data.directory.path)
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
+            if report.serving { report.warnings += self.moveWarnings }
             report.leaderSettings = self.leaderSettings
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
@@ -39,6 +40,14 @@ struct Reporter: Sendable {
             report.logSize = UInt64(self.data.log.status.size)
             report.databases = (try? self.data.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report
+        }
+    }
+
+    /// The moves that a leader has yet to record. A caller that cannot reach such a member learns of them only here.
+    private var moveWarnings: [String] {
+        self.member.transport.unrecordedPlaces(in: self.member.driver.view.configuration).map { place in
+            "it has not recorded the move of node \(place.member) to \(place.address.printable); if this lasts, check "
+                + "that it can connect to that address"
         }
     }
 
