@@ -22,6 +22,8 @@
         case formsDuringRepair
         /// The directory that a move has left behind keeps its vote (rule 83).
         case ignoresMoves
+        /// A removed directory joins again with the ID that its copies have (rule 83).
+        case keepsIDAfterRemoval
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 

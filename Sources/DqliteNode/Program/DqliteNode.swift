@@ -126,7 +126,7 @@ public final class DqliteNode: Service {
         var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
         try await blocking { try DataDirectory.checkIsForNode(self.configuration, logger: self.logger) }
-        // After damage, the node starts again with an empty directory, and after a lack of space with the same one.
+        // After damage, the node starts again with an empty directory, and otherwise with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
             defer { directory.unlock() }
@@ -149,7 +149,9 @@ public final class DqliteNode: Service {
                 case .waitForSpace, .stop: throw error
                 }
             }
-            guard let damage, !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
+            guard !Task.isCancelled, !Task.isShuttingDownGracefully else { return }
+            if place.startsAgain, damage == nil { continue }
+            guard let damage else { return }
             while let error = try await self.replacement.setAside(damage, in: directory) {
                 guard try await self.waitForSpace(after: error, in: directory, at: place) else { return }
             }
@@ -171,11 +173,13 @@ public final class DqliteNode: Service {
         var id: UInt64?
         /// Whether a member has started here.
         var hasRun = false
+        /// Whether the last member has ended only so that the next one uses the new ID of its directory.
+        var startsAgain: Bool = false
     }
 
     /// Runs a member until the service ends or the member has to stop.
     ///
-    /// - Returns: The damage because of which the node must replace its data, or `nil` if the service has ended.
+    /// - Returns: The damage because of which the node must replace its data, or `nil` if there is none.
     private func serve(
         in directory: DataDirectory, at place: inout Place, _ founders: Founders?, _ storage: (any DqliteBackupStorage)?
     ) async throws -> Damage? {
@@ -203,6 +207,7 @@ public final class DqliteNode: Service {
                 directory: directory, peers: PeerClient(self.configuration, self.security?.credentials))
             let former = try await original.checkBeforeStart(of: node)
             let member = try await self.startMember(node, in: directory, founders, metrics, isFirst: !place.hasRun)
+            if place.startsAgain { member.state.change { $0.hasRenewedID = true } }
             place = Place(address: channel.localAddress ?? socketAddress, id: id, hasRun: true)
             self.member.withLock { $0 = member }
             let clients = member.makeClients()
@@ -251,6 +256,7 @@ public final class DqliteNode: Service {
             {
                 failure = late.after(failure)
             }
+            place.startsAgain = failure == nil && state.hasOutdatedID
             guard var failure else { return state.mayReplaceData ? state.damage : nil }
             if failure.reaction == .stop { failure.message = "the node has stopped: \(failure)" }
             throw failure

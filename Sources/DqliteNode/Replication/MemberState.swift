@@ -20,11 +20,15 @@ struct MemberState: Equatable, Sendable {
     var removal: Removal?
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
+    /// Whether the directory has another ID than this member uses, so that a new member must start.
+    var hasOutdatedID: Bool = false
+    /// Whether this member has started for that reason.
+    var hasRenewedID: Bool = false
     /// The reason that counts, if the node has failed.
     var failure: DqliteNodeError?
 
     /// Whether the member has to stop before its service does.
-    var mustEnd: Bool { self.failure != nil || self.mayReplaceData }
+    var mustEnd: Bool { self.failure != nil || self.mayReplaceData || self.hasOutdatedID }
 
     /// Raft and the applier report from different threads, in any order. The node serves only while both say so.
     var isServing: Bool { self.isLeading && self.isApplierLeading }

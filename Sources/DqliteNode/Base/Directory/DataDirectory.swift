@@ -161,6 +161,11 @@ package final class DataDirectory: Sendable {
         try self.changeIdentity { identity, _ in identity.joining = isJoining }
     }
 
+    /// Durably gives the directory an ID that its copies lack, and drops the moves of the old one (rule 83).
+    func renewID() throws(DqliteNodeError) {
+        try self.changeIdentity { ($0.directoryID, $1) = (UInt64.random(in: 1..<UInt64.max), MoveRecord()) }
+    }
+
     /// Durably records the address to which the member has moved without this directory. An empty one undoes that.
     func setMoved(to address: String) throws(DqliteNodeError) { try self.changeIdentity { $1.movedTo = address } }
 

@@ -41,8 +41,8 @@ struct Forming: Sendable {
             case .join:
                 let role = founders.role(of: self.member.address)
                 let addresses = responses.filter { $0.value.cluster != nil }.map(\.key).sorted()
-                // If no other node has reported a cluster, this node belongs to one, because a member has contacted it.
-                if try await self.joining.isNeeded, !addresses.isEmpty {
+                // A member is ready while the others are down. No leader would ever contact a removed node.
+                if try await self.joining.isNeeded, !addresses.isEmpty || !self.member.isMember {
                     try await self.joining.enter(as: role) { [founders] in
                         // Those that have reported the cluster may fail before this node has joined it.
                         let listed = await founders.refreshed().list.map(\.address)

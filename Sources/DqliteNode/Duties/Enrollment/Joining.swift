@@ -76,13 +76,38 @@ struct Joining: Sendable {
         }
     }
 
+    /// Asks the leader for the members, as a node that is joining.
+    private func members(_ seeds: Seeds) async throws -> (response: ServersResponse, leader: String) {
+        // The seeds may have failed after this node became a member. It then knows the next leader itself.
+        let first: [String] = self.member.driver.view.leader == nil ? [] : [self.member.address]
+        return try await self.members(knownTo: first + seeds())
+    }
+
+    /// Gives a removed directory a new ID, because the cluster has forgotten the moves that tell it from its copies
+    /// (rule 83). This member then ends, and the next one joins.
+    private func renewIfRemoved(_ seeds: Seeds) async throws {
+        #if PlantedDefects
+            if PlantedDefect.current == .keepsIDAfterRemoval { return }
+        #endif
+        guard self.member.greeter.configuredCluster != nil, !self.member.state.current.hasRenewedID else { return }
+        var isListed: Bool = true
+        try await self.untilDone("Cannot join the cluster; retrying") {
+            isListed = try await self.members(seeds).response.servers.contains { $0.serverID == self.id }
+        }
+        if isListed { return }
+        try await blocking { try self.directory.renewID() }
+        self.member.logger.notice("Gave the data directory a new ID, so that its copies cannot vote; starting again")
+        self.member.state.change { $0.hasOutdatedID = true }
+        try await self.member.state.wait(until: { _ in false })
+        throw CancellationError()
+    }
+
     /// Makes this node a member with the given role. Retries until it succeeds or the task is canceled.
     private func join(_ seeds: Seeds, as role: Configuration.Role) async throws {
+        try await self.renewIfRemoved(seeds)
         try await blocking { try self.directory.setJoining(true) }
         try await self.untilDone("Cannot join the cluster; retrying") {
-            // The seeds may have failed after this node became a member. It then knows the next leader itself.
-            let first = self.member.driver.view.leader == nil ? [] : [self.member.address]
-            let (members, leader) = try await self.members(knownTo: first + seeds())
+            let (members, leader) = try await self.members(seeds)
             let own = members.servers.first { $0.serverID == self.id }
             if let own, own.address != self.member.address {
                 // Tell the leader the address of this node. If the member has lost its data and no node responds at
