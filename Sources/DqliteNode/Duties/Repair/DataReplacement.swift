@@ -101,10 +101,14 @@ final class DataReplacement: Sendable {
         guard let problem = error.damage, founders?.discovery != nil || !self.otherAddresses(founders).isEmpty else {
             throw error
         }
+        // Without its identity, the node has the ID of its settings. In a list from DNS, its machine's name gives one.
+        let named: UInt64? = founders?.discovery == nil ? founders?.id(of: self.address) : self.id.fallback
+        let id: UInt64? = id ?? self.id.configured ?? named
         let hasLeader: Void? = try? await cancelWhenGracefulShutdown {
             var reminder = ContinuousClock.now
             try await Backoff(longest: .milliseconds(250)).retry {
-                if ContinuousClock.now >= reminder {
+                var isDue: Bool = ContinuousClock.now >= reminder
+                if isDue {
                     self.logger.log(Damage(problem: problem))
                     reminder = .now + .seconds(60)
                 }
@@ -113,6 +117,12 @@ final class DataReplacement: Sendable {
                     let members = try? await self.peers.askLeader(knownTo: [address], ClusterRequest.members)
                     guard let servers = members?.response.servers, servers.count > 1 else { continue }
                     if servers.contains(where: { $0.serverID == id || $0.address == self.address }) { return true }
+                    guard exchange(&isDue, with: false) else { continue }
+                    self.logger.warning(
+                        """
+                        A leader lists no member with the ID or the address of this node; if the node has a new \
+                        address, start it once with the --id that "dqlite member list" shows
+                        """, metadata: ["server.address": "\(members?.leader ?? address)"])
                 }
                 return false
             }
