@@ -23,7 +23,7 @@ import Testing
                 try await node.restart {
                     $0.storage.logSegmentSize = 1 << 20
                     $0.newestVersion = ClusterVersion(rawValue: version)
-                    $0.consensus.upgradeDelay = .seconds(1)
+                    if version < 6 { $0.consensus.upgradeDelay = .seconds(1) }
                 }
             }
             try await self.cluster.withClient(first) { try await $0.execute("CREATE TABLE t AS SELECT 1 AS n") }
@@ -48,28 +48,148 @@ import Testing
         #expect(error?.message.contains("has moved to \(new.configuration.address)") == true)
     }
 
+    /// Returns the first status with which `dqlite status --strict` succeeds.
+    private func waitForStrictStatus(_ nodes: [Node]) async throws -> DqliteClusterStatus {
+        while true {
+            if let status = try? await self.cluster.status(nodes), !status.needsAttention { return status }
+            try await Task.sleep(for: .milliseconds(50))
+        }
+    }
+
+    /// Lets a voter miss a write, and starts it beside an outdated directory only. These two must elect no leader.
+    /// Afterward, the last of the other voters runs too.
+    private func stopStaggered(_ stale: Node, before others: [Node], outdated: Node) async throws {
+        await stale.stop()
+        try await self.cluster.withClient(others) { try await $0.execute("INSERT INTO t VALUES (2)") }
+        for node in others { await node.stop() }
+
+        for node in [stale, outdated] { try await node.restart() }
+        let seeds = DqliteClientConfiguration(seeds: [stale.configuration.address], database: "test")
+        try await #require(throws: DqliteError.self) {
+            try await DqliteClient.withClient(configuration: seeds, logger: BackupSite.logger) {
+                try await self.cluster.rows($0)
+            }
+        }
+
+        try await others.last!.restart()
+        try await self.cluster.withClient([stale, others.last!]) { client async throws in
+            #expect(try await self.cluster.rows(client) == [1, 2])
+        }
+    }
+
+    /// The new machine fails, the operator removes its member, and both machines return.
+    @Test(arguments: [false, true]) func abandonedDirectoryOfARemovedMemberHasNoVote(usesJoin: Bool) async throws {
+        try await self.withCopies { nodes in
+            let (old, moved) = (nodes[2], nodes[3])
+            try await moved.restart()
+            try await self.waitForSeats([nodes[0], nodes[1], moved])
+            let id = try #require(moved.node.status?.id)
+            await moved.stop()
+            let seeds = nodes[..<2].map(\.configuration.address)
+            try await DqliteCluster(members: seeds, logger: BackupSite.logger).remove(id)
+            // A node can stop before it has noted the end of its first join.
+            try DataDirectory(path: old.configuration.dataDirectory).setJoining(!usesJoin)
+            try await old.restart { if usesJoin { $0.start = .join(seeds) } }
+            try await self.waitForSeats([nodes[0], nodes[1], old])
+            _ = try await self.waitForStrictStatus([old])
+            try await self.stopStaggered(nodes[1], before: [nodes[0], old], outdated: moved)
+        }
+    }
+
+    @Test(arguments: Occupant.allCases) func moveIsRecordedWhateverHasTheOldAddress(occupant: Occupant) async throws {
+        try await self.withCopies { nodes in
+            let (old, moved) = (nodes[2], nodes[3])
+            try await occupant.occupy(old.configuration.address, movedTo: moved.configuration.address) {
+                try await moved.restart()
+                let status = try await self.waitForStrictStatus([nodes[0], nodes[1]])
+                #expect(status.member(named: "\(moved.configuration.address)") != nil)
+            }
+            guard occupant == .forwards else { return }
+            try await self.stopStaggered(nodes[1], before: [nodes[0], moved], outdated: old)
+        }
+    }
+
+    /// The node has a new name that leads nowhere at first, and the old one still leads to it.
+    @Test func statusWarnsUntilTheLeaderReachesTheNewAddress() async throws {
+        try await self.withCopies { nodes in
+            let (old, new) = (nodes[2].configuration.address, nodes[3].configuration.address)
+            try await nodes[2].restart { ($0.advertisedAddress, $0.start) = (new, nodes[3].configuration.start) }
+            try await self.cluster.waitForVoters(Array(nodes[..<3]))
+            try await Task.sleep(for: .seconds(3))
+            let status = try await self.cluster.status([nodes[0]])
+            #expect(status.isHealthy && status.needsAttention)
+            #expect(status.member(named: "\(old)")?.warnings.first?.contains("\(new)") == true)
+            try await Occupant.forwards.occupy(new, movedTo: old) {
+                let status = try await self.waitForStrictStatus([nodes[0]])
+                #expect(status.member(named: "\(new)") != nil)
+            }
+        }
+    }
+
+    /// A leader sends nothing to a spare, and this one has never received a configuration.
+    @Test func moveOfASpareIsRecorded() async throws {
+        try await self.cluster.withMembers(3, running: 2) { index, addresses in
+            index == 0 ? .bootstrap : .join([addresses[0]], role: .spare)
+        } _: { nodes in
+            _ = try await nodes[1].node.waitUntilReady()
+            let address = nodes[2].configuration.address
+            try await nodes[1].restart { $0.address = address }
+            let status = try await self.waitForStrictStatus([nodes[0]])
+            #expect(status.members.map(\.address) == [nodes[0].configuration.address, address].map(\.description))
+        }
+    }
+
+    /// A node that waits for its repair closes the connections of other nodes.
+    @Test(.fullSizeOnly) func majorityMeetsAlthoughADamagedNodeHasAnOldAddress() async throws {
+        try await self.withCopies { nodes in
+            for node in nodes { await node.stop() }
+            let log = nodes[2].configuration.dataDirectory + "/log/"
+            for name in try FileManager.default.contentsOfDirectory(atPath: log) where name.hasPrefix("segment") {
+                try FileManager.default.removeItem(atPath: log + name)
+            }
+            let addresses = [3, 4, 1].map { nodes[$0].configuration.address }
+            for (node, address) in zip(nodes, addresses).reversed() {
+                try await node.restart { ($0.address, $0.start) = (address, .members(addresses)) }
+            }
+            try await self.cluster.withClient([nodes[0], nodes[1]]) { try await $0.execute("INSERT INTO t VALUES (2)") }
+            try await self.waitForSeats(Array(nodes[..<3]))
+        }
+    }
+
+    /// The node has its ID from a setting, or from the name of its machine.
+    @Test(arguments: [false, true]) func nodeWithADamagedIdentityIsRepairedAtANewAddress(isPod: Bool) async throws {
+        try await self.cluster.withMembers(4, running: 0) { index, addresses in
+            .members([addresses[0], addresses[1], addresses[max(2, index)]])
+        } _: { nodes in
+            let (members, id) = (Array(nodes[..<3]), isPod ? Discovery.id : 77)
+            for node in members {
+                try await node.restart { ($0.id, $0.storage.logSegmentSize) = (node === nodes[2] ? id : nil, 1 << 20) }
+            }
+            try await self.cluster.waitForVoters(members)
+            await nodes[2].stop()
+            let identity = URL(filePath: nodes[2].configuration.dataDirectory + "/identity")
+            var bytes = try Data(contentsOf: identity)
+            bytes[16] ^= 0xff
+            try bytes.write(to: identity)
+            try await nodes[2].restart {
+                ($0.address, $0.start) = (nodes[3].configuration.address, nodes[3].configuration.start)
+                guard isPod else { return }
+                let names = [0, 1, 3].map { DqliteAddress.hostname("db", port: nodes[$0].configuration.address.port!) }
+                ($0.id, $0.start) = (nil, .membersNamed(names, count: 3))
+                $0.discovery.resolve = { _ in ["127.0.0.1"] }
+            }
+            try await self.waitForSeats(members)
+            #expect(nodes[2].node.status?.id == id)
+        }
+    }
+
     /// The old directory starts at its old address, or at a new one too. It never meets the new one.
     @Test(arguments: [2, 4]) func oldDirectoryElectsNoVoterThatLacksWrites(old: Int) async throws {
         try await self.withCopies { nodes in
             let (current, stale, moved, old) = (nodes[0], nodes[1], nodes[3], nodes[old])
             try await moved.restart()
             try await self.waitForSeats([current, stale, moved])
-            await stale.stop()
-            try await self.cluster.withClient([current, moved]) { try await $0.execute("INSERT INTO t VALUES (2)") }
-            for node in [current, moved] { await node.stop() }
-
-            for node in [stale, old] { try await node.restart() }
-            let seeds = DqliteClientConfiguration(seeds: [stale.configuration.address], database: "test")
-            try await #require(throws: DqliteError.self) {
-                try await DqliteClient.withClient(configuration: seeds, logger: BackupSite.logger) {
-                    try await self.cluster.rows($0)
-                }
-            }
-
-            try await moved.restart()
-            try await self.cluster.withClient([stale, moved]) { client async throws in
-                #expect(try await self.cluster.rows(client) == [1, 2])
-            }
+            try await self.stopStaggered(stale, before: [current, moved], outdated: old)
             await moved.stop()
             try await current.restart()
             await self.expectRetirement(of: old, for: moved)

@@ -7,10 +7,10 @@ import TortureChecks
 /// Machines that a cluster no longer uses, and that an operator starts anyway (rules 75 and 83).
 extension SimulatedRun {
     /// A voter moves to another port and back. Each time, the directory that it has left behind starts beside a voter
-    /// that lacks a write.
+    /// that lacks a write. A third move fails.
     func surviveMoves(_ random: inout SeededRandom) async throws {
         await self.requireRecovery()
-        let (cluster, all) = (self.cluster, await self.cluster.wanted)
+        let cluster = self.cluster
         let order = SimulationPlan.founders.shuffled(using: &random)
         let (mover, stale) = (order[0], order[1])
         for (old, new) in [(9001, 9002), (9002, 9001)] {
@@ -20,17 +20,9 @@ extension SimulatedRun {
                 await pause(random.duration(upTo: .seconds(2)))
                 try await cluster.losePower(random.pick([mover, mover, order[2]]))
             }
-            await self.require("node \(mover) has not moved") {
-                let address = try await cluster.administration.status().member(named: "\(mover)")?.address
-                if address?.hasSuffix(":\(new)") != true { throw HarnessFailure("it is at \(address ?? "")") }
-            }
-            await self.requireRecovery()
+            await self.requireMove(of: mover, to: new)
 
-            await cluster.hold([stale])
-            let mark = await self.writeMark(through: all)
-            let others = all.filter { $0 != stale && $0 != mover }
-            await cluster.hold(others + [mover])
-            await cluster.letStart([stale])
+            let (mark, others) = await self.stopStaggered(stale, keepingDown: mover)
             // The old machine can get a new address too.
             let machine = random.pick([mover, mover, SimulatedCluster.workstation])
             for isFirst in [true, false] {
@@ -50,6 +42,76 @@ extension SimulatedRun {
             await self.requireRecovery()
             await self.requireMark(mark)
         }
+        try await self.surviveFailedMove(&random)
+    }
+
+    /// The operator removes a voter that has moved, and starts both its directories. The first one joins again. The
+    /// second may take its place for a while, and later starts beside a voter that lacks a write.
+    private func surviveFailedMove(_ random: inout SeededRandom) async throws {
+        let (cluster, path) = (self.cluster, self.cluster.directory + "/abandoned")
+        let order = SimulationPlan.founders.shuffled(using: &random)
+        let (mover, stale) = (order[0], order[1])
+        try await cluster.move(mover, to: 9002, leaving: path, isKilled: random.once(in: 2))
+        await self.requireMove(of: mover, to: 9002)
+        await cluster.hold([mover])
+        await self.require("node \(mover) cannot be removed") {
+            guard try await cluster.administration.statusWithLeader().member(named: "\(mover)") != nil else { return }
+            try await cluster.administration.remove(UInt64(mover))
+        }
+        let usesOldDirectory = random.chance(67)
+        if usesOldDirectory { try await cluster.undoMove(of: mover, leaving: path) }
+        await cluster.letStart([mover])
+        if random.once(in: 2) {
+            // A node looks for its removal 5 seconds after its start.
+            await pause(.milliseconds(4800) + random.duration(upTo: .seconds(1)))
+            await cluster.kill(random.pick([mover, mover, stale]))
+        }
+        await self.requireRecovery()
+
+        let port = usesOldDirectory ? 9002 : 9001
+        if random.once(in: 2) {
+            let process = try await cluster.startStray(in: path, on: SimulatedCluster.workstation, port: port)
+            await pause(random.duration(upTo: .seconds(3)))
+            await cluster.hold([mover])
+            await pause(random.duration(upTo: .seconds(5)))
+            await cluster.letStart([mover])
+            await pause(random.duration(upTo: .seconds(3)))
+            process.kill()
+            await self.requireMove(of: mover, to: usesOldDirectory ? 9001 : 9002)
+        }
+
+        let (mark, others) = await self.stopStaggered(stale, keepingDown: mover)
+        let process = try await cluster.startStray(
+            in: path, on: random.pick([mover, SimulatedCluster.workstation]), port: port)
+        await pause(.seconds(5) + random.duration(upTo: .seconds(5)))
+        await cluster.letStart(others)
+        await pause(random.duration(upTo: .seconds(5)))
+        process.kill()
+        await cluster.count(.abandonedDirectory)
+        await cluster.letStart([mover])
+        await self.requireRecovery()
+        await self.requireMark(mark)
+    }
+
+    private func requireMove(of mover: Int, to port: Int) async {
+        await self.require("node \(mover) has not moved") {
+            let address = try await self.cluster.administration.status().member(named: "\(mover)")?.address
+            if address != "127.0.0.\(mover):\(port)" { throw HarnessFailure("it is at \(address ?? "")") }
+        }
+        await self.requireRecovery()
+    }
+
+    /// Lets a voter miss a write, kills the other nodes, and lets only that voter start.
+    ///
+    /// - Returns: The write, and the killed nodes except for `mover`.
+    private func stopStaggered(_ stale: Int, keepingDown mover: Int) async -> (mark: String, others: [Int]) {
+        let all = await self.cluster.wanted
+        await self.cluster.hold([stale])
+        let mark = await self.writeMark(through: all)
+        let others = all.filter { $0 != stale && $0 != mover }
+        await self.cluster.hold(others + [mover])
+        await self.cluster.letStart([stale])
+        return (mark, others)
     }
 
     /// A node of another cluster has the address of a voter, while the other members restart.
@@ -118,6 +180,17 @@ extension SimulatedCluster {
         if isKilled { self.kill(number) } else { await self.stop(number) }
         try FileManager.default.copyItem(atPath: self.machines[number]!.disk.path + "/data", toPath: path)
         self.machines[number]!.port = port
+    }
+
+    /// Gives a stopped node its old directory and its old port again. The path then has the new directory.
+    fileprivate func undoMove(of number: Int, leaving path: String) throws {
+        self.trace("node \(number) returns to its old directory")
+        let (files, data) = (FileManager.default, self.machines[number]!.disk.path + "/data")
+        try files.moveItem(atPath: path, toPath: path + ".old")
+        try files.copyItem(atPath: data, toPath: path)
+        try self.machines[number]!.disk.erase()
+        try files.copyItem(atPath: path + ".old", toPath: data)
+        self.machines[number]!.port = 9001
     }
 
     /// Starts a node that is no member, on a machine without a process.

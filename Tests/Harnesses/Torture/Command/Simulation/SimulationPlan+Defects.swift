@@ -11,7 +11,7 @@ extension SimulationPlan {
     static let defects: [Defect] = [
         Self.defects("acknowledgesBeforeDurable") { $0.loads.contains(.marks) },
         Self.defects("removesAnyVote") { $0.ordeals == [.damagedMajority] },
-        Self.defects("ignoresMoves") { $0.ordeals == [.move] },
+        Self.defects("ignoresMoves", "keepsIDAfterRemoval") { $0.ordeals == [.move] },
         Self.defects("formsDuringRepair") { $0.ordeals == [.lossOfOthers] },
         Self.defects("hidesDamageFromObservers") { $0.ordeals == [.lastingFault] },
         Self.defects("leadsWithoutApplying") { $0.ordeals == [.lastingFault] && $0.hasLargeSegments },

@@ -9,7 +9,7 @@ enum Situation: String, CaseIterable, Sendable {
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop, refusedClone, emptyLocation, severalHistories
     case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage, examinedProcess
-    case retiredDirectory, foreignNode
+    case retiredDirectory, abandonedDirectory, foreignNode
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
