@@ -125,6 +125,11 @@ package enum SQLResponse: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Removes the figure that a node adds to SQLite's errors about limits.
+    private static func withoutLimit(_ message: String) -> String {
+        message.replacing(/: the limit is \d+( bytes)?/, with: "")
+    }
+
     /// Whether a node may give an answer if plain SQLite gives this one.
     func allows(_ answer: Self) -> Bool {
         switch (self, answer) {
@@ -133,7 +138,8 @@ package enum SQLResponse: Hashable, Sendable, CustomStringConvertible {
             .error(let code, let message, let statement, let outcome), .error(let other, let text, let place, let told)
         ):
             // A statement that has changed nothing may count as committed.
-            (code, message, statement) == (other, text, place) && (outcome != .acknowledged || told != .failed)
+            (code, message, statement) == (other, Self.withoutLimit(text), place)
+                && (outcome != .acknowledged || told != .failed)
         default: false
         }
     }
