@@ -50,8 +50,11 @@ import Testing
 
     /// Returns the first status with which `dqlite status --strict` succeeds.
     private func waitForStrictStatus(_ nodes: [Node]) async throws -> DqliteClusterStatus {
+        let end = ContinuousClock.now + .seconds(60)
         while true {
-            if let status = try? await self.cluster.status(nodes), !status.needsAttention { return status }
+            let status = try? await self.cluster.status(nodes)
+            if let status, !status.needsAttention { return status }
+            try #require(.now < end, "\(status?.summary ?? "") \(status?.members.flatMap(\.warnings) ?? [])")
             try await Task.sleep(for: .milliseconds(50))
         }
     }
@@ -106,6 +109,21 @@ import Testing
             }
             guard occupant == .forwards else { return }
             try await self.stopStaggered(nodes[1], before: [nodes[0], moved], outdated: old)
+        }
+    }
+
+    @Test func memberWarnsOfItsOldDirectoryOnlyWhileThatRuns() async throws {
+        try await self.withCopies { nodes in
+            let (old, moved) = (nodes[2], nodes[3])
+            try await moved.restart()
+            try await self.waitForSeats([nodes[0], nodes[1], moved])
+            // These two would retire the old directory before the member has met it.
+            for node in nodes[..<2] { await node.stop() }
+            try await old.restart()
+            try await BackupSite.wait { moved.node.member.withLock { $0 }?.greeter.copyWarning != nil }
+            for node in nodes[..<2] { try await node.restart() }
+            await self.expectRetirement(of: old, for: moved)
+            _ = try await self.waitForStrictStatus([moved])
         }
     }
 

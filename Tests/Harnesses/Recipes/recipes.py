@@ -189,8 +189,6 @@ class Cluster:
         for pod in left:
             wait_until(lambda: not pod.is_running, limit=60)  # noqa: B023
             assert "is retired" in pod.node.log.read_text()
-            # The member that has met its copy warns for an hour, or until it restarts.
-            self.follow(f"kubectl delete pod {pod.name}; kubectl rollout status statefulset/dqlite")
         self._check_status()
 
 

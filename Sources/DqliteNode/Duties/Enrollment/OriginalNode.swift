@@ -10,7 +10,7 @@ struct OriginalNode: Sendable {
     let directory: DataDirectory
     let peers: PeerClient
 
-    /// How long a node that has moved keeps greeting its former address.
+    /// How long a node that has moved keeps greeting its former address after the last response.
     private static let patience: Duration = .seconds(600)
 
     /// Throws an error if the directory is a copy. Call this before anything changes or repairs it.
@@ -29,37 +29,40 @@ struct OriginalNode: Sendable {
         // After "dqlite recover", only the log knows that the directory belongs to another cluster.
         let stored = try await blocking { Log.readableConfigurations(ofDirectory: self.directory.log) }
         let cluster = identity.cluster(with: (try? stored.last?.decoded()) ?? Configuration())
-        guard let isProven = await self.twin(of: node, in: cluster, at: identity.address) else { return nil }
-        throw await self.giveUp(original: identity.address, isProven: isProven)
+        guard let twin = await self.twin(of: node, in: cluster, at: identity.address) else { return nil }
+        throw await self.giveUp(original: identity.address, isProven: twin.isProven)
     }
 
     /// Keeps looking, because the original may have been down or cut off at the start. Throws an error if it responds
     /// while it is still the member. Later, either node may have the data that matters, so both only warn.
     func watch(from former: String?, _ member: Membership) async throws {
-        let end: ContinuousClock.Instant = .now + Self.patience
+        var end: ContinuousClock.Instant = .now + Self.patience
         try await member.state.wait(until: { $0.isRunning })
         try await Backoff(first: .milliseconds(250), longest: .seconds(2)).retry {
             var seat: String? { member.driver.view.configuration[member.id]?.address }
             let isMoving = seat != nil && seat != member.address
             guard let address = isMoving ? seat : former, isMoving || .now < end else { return true }
-            guard let isProven = await self.twin(of: member.greeter.node, in: member.greeter.cluster, at: address)
+            guard let twin = await self.twin(of: member.greeter.node, in: member.greeter.cluster, at: address)
             else {
                 return false
             }
             // A leader that sends entries to this node records its move, even if the log does not show that yet.
             if seat == address, try await member.reportOfRaft().leaderID == 0 {
-                throw await self.giveUp(original: address, isProven: isProven)
+                throw await self.giveUp(original: address, isProven: twin.isProven)
             }
-            member.greeter.noteCopy(at: address)
+            member.greeter.noteCopy(twin.hello)
+            end = .now + Self.patience
             return false
         }
     }
 
-    /// Returns `nil` unless another process with the same directory responds at an address. Otherwise, returns whether
-    /// it has proved that it knows the secret.
+    /// Returns `nil` unless another process with the same directory responds at an address. Otherwise, returns its
+    /// greeting, and whether it has proved that it knows the secret.
     ///
     /// - Parameter cluster: The cluster to which it must belong, or `nil` for any.
-    private func twin(of node: Greeter.Node, in cluster: ClusterID?, at address: String) async -> Bool? {
+    private func twin(of node: Greeter.Node, in cluster: ClusterID?, at address: String) async -> (
+        hello: PeerHello, isProven: Bool
+    )? {
         // Any program can have the address now, so its response is no error.
         let greeter = Greeter(node, cluster: cluster, logger: Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() })
         let greeting = self.peers.dialPeer(address, self.peers.eventLoops.next()).flatMap { channel in
@@ -74,7 +77,8 @@ struct OriginalNode: Sendable {
         case .failure(PeerError.copyWithOtherSecret(let hello)): (other, isProven) = (hello, false)
         default: return nil
         }
-        return node.isCopy(other) && other.cluster != nil && cluster ?? other.cluster == other.cluster ? isProven : nil
+        guard node.isCopy(other), other.cluster != nil, cluster ?? other.cluster == other.cluster else { return nil }
+        return (other, isProven)
     }
 
     /// Marks the directory, because a supervisor would start the copy again until its original happens to be down.

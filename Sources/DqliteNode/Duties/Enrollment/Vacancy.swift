@@ -9,7 +9,8 @@ import NIOCore
 /// another ID, because an import has created its directory, because it ran alone at first, or because the machine had
 /// another name. Its address is new too, so only the absence of that member shows whom the node replaces.
 ///
-/// A wrong conclusion loses no data, because a removal is an ordinary change, and the removed node joins again.
+/// A wrong conclusion loses no data, because a removal is an ordinary change. The removed node joins again at its
+/// next start.
 struct Vacancy {
     enum Step: Equatable {
         /// Remove these members, which no node can be, and then join as a voter.

@@ -69,8 +69,8 @@ package final class Greeter: Sendable {
         var listChecksum: UInt64
         /// When the last error about each address was logged.
         var logged: [String: ContinuousClock.Instant] = [:]
-        /// The last node that had the same data directory, and when it has responded.
-        var copy: (address: String, time: ContinuousClock.Instant)?
+        /// The last nodes that had the same data directory, and when they have responded.
+        var copies: [(node: PeerHello, time: ContinuousClock.Instant)] = []
     }
 
     let node: Node
@@ -88,6 +88,7 @@ package final class Greeter: Sendable {
     /// The minimum time between two logged errors about the same address.
     private static let logInterval = Duration.seconds(60)
     private static let maximumLogged = 256
+    private static let maximumCopies: Int = 8
 
     /// - Parameter cluster: The cluster of this node if it already has a configuration. Otherwise, `nil`.
     package init(
@@ -152,16 +153,20 @@ package final class Greeter: Sendable {
     func setList(checksum: UInt64) { self.state.withLock { $0.listChecksum = checksum } }
 
     /// Reports a node of the same cluster that runs with the same data directory (rule 75).
-    func noteCopy(at address: String) {
-        self.state.withLock { $0.copy = (address, .now) }
-        self.log(PeerError.copy(address), about: address)
+    func noteCopy(_ node: PeerHello) {
+        self.state.withLock { state in
+            state.copies.removeAll { $0.node.address == node.address }
+            state.copies = state.copies.suffix(Self.maximumCopies - 1) + [(node, .now)]
+        }
+        self.log(PeerError.copy(node.address), about: node.address)
     }
 
-    /// Names such a node of the last hour.
+    /// Names such a node of the last hour. One that a recorded move has left behind cannot vote here, so it counts
+    /// only while it keeps responding.
     var copyWarning: String? {
-        self.state.withLock { $0.copy }.flatMap {
-            .now - $0.time < .seconds(3600) ? "\(PeerError.copy($0.address))" : nil
-        }
+        let (copies, newest) = self.state.withLock { ($0.copies, $0.newest) }
+        let copy = copies.last { .now - $0.time < .seconds(newest.successor(of: $0.node) == nil ? 3600 : 5) }
+        return copy.map { "\(PeerError.copy($0.node.address))" }
     }
 
     /// Assigns this node to a new cluster.
@@ -205,7 +210,7 @@ package final class Greeter: Sendable {
     /// - Parameter isCertified: Whether the other side of an accepted connection has the certificate of a node.
     func admit(_ other: PeerHello, _ side: Greeting.Side, isCertified: Bool = false) throws(PeerError) {
         if self.node.isCopy(other), other.cluster != nil, other.cluster == self.cluster {
-            self.noteCopy(at: other.address)
+            self.noteCopy(other)
         }
         if other.expectedID == other.serverID { throw .seeksOriginal }
         if other.serverID == self.node.id {
