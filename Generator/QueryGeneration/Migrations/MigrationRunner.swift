@@ -8,6 +8,9 @@ struct MigrationRunner {
     private var defaults = ColumnDefaults()
     var limits = MigrationLimits()
     var losses: RebuildLosses = RebuildLosses()
+    private var strings = QuotedStrings()
+    /// The text of each line `accept:`.
+    var accepted: [String] = []
 
     /// A migration, as the generated program contains it.
     struct Migration {
@@ -17,6 +20,8 @@ struct MigrationRunner {
         var schedule: MigrationFile.Schedule
         var sql: String
         var source: SourceFile
+        /// The names in double quotes that SQLite reads as strings.
+        var quotedStrings: [Mistake] = []
     }
 
     /// The limits of a node for the size of a statement, and for the depth of an expression in a definition.
@@ -84,11 +89,13 @@ struct MigrationRunner {
             try self.findUnresolved(sql, mismatches: mismatches)
         }
         self.losses.end(sql, parts: script.parts, self.database)
+        let strings: [Mistake] = self.strings.end(sql, self.database)
+        QuotedStrings.report(strings, of: file, accepted: self.accepted, &diagnostics)
         let text = script.text
         self.migrations.append(
             Migration(
                 name: file.name, checksum: script.checksum == MigrationScript.checksum(text) ? nil : script.checksum,
-                schedule: file.schedule, sql: text, source: file.source))
+                schedule: file.schedule, sql: text, source: file.source, quotedStrings: strings))
     }
 
     /// Runs the first statement in `text`, which has the given tokens. Returns the index of the token after it.
@@ -113,6 +120,7 @@ struct MigrationRunner {
             diagnostics.warning(sql.file, start, "\(reason), if the table has rows")
         }
         if let statement {
+            self.strings.check(sql, first..<end, self.database)
             try self.located(sql, at: start) { () throws(SQLError) in
                 try self.run(statement, changesRows: sql.isWord(first, in: Self.rowKeywords) && !statement.isReadOnly)
                 if !self.database.computesRows, let table = Self.tableOfQuery(sql, first..<end) {

@@ -10,15 +10,15 @@ struct QuotedNames {
     ///
     /// - Returns: The tokens in double quotes that refer to a name.
     func check(_ diagnostics: inout Diagnostics) throws(Mistake) -> Set<Int> {
-        let quoted = self.sql.tokens.indices.filter { self.sql.file.bytes[self.sql.offset($0)] == UInt8(ascii: "\"") }
+        let quoted = self.sql.tokens.indices.filter(self.sql.isInDoubleQuotes)
         var names: Set<Int> = Set(quoted.filter { !self.sql.isWord($0 - 1, "AS") })
         guard !quoted.isEmpty, !self.areNames(quoted) else { return names }
         let tables = self.schema.tables.filter { self.sql.firstName($0.name) != nil }
         let columns = tables.flatMap(\.columns).map { self.schema.columns[$0].name }
         for token in quoted where !self.areNames([token]) {
             let (name, offset) = (self.sql.name(token) ?? "", self.sql.offset(token))
-            let hint = name.isEmpty ? "" : Suggestion.hint(for: name, in: columns)
-            guard hint.isEmpty, self.isValue(token, name) else {
+            let hint = name.isEmpty ? "" : Suggestion.hint(forUnknown: name, in: columns)
+            guard name.isEmpty || Suggestion.closest(to: name, in: columns) == nil, self.isValue(token, name) else {
                 let advice = hint.isEmpty ? "; if this is a string, write it in single quotes" : hint
                 throw Mistake(offset, "no such column: \(name)\(advice)")
             }

@@ -41,21 +41,21 @@ struct SQLMistake {
     }
 
     private func hint(for name: String?) -> String {
-        guard let schema = self.schema, let last = name?.split(separator: ".").last.map({ String($0) }) else {
-            return ""
-        }
+        guard let schema = self.schema, let name else { return "" }
         let tables = schema.tables.filter { !$0.isInternal }
-        if self.error.message.hasPrefix("no such table") { return Suggestion.hint(for: last, in: tables.map(\.name)) }
+        if self.error.message.hasPrefix("no such table") {
+            return Suggestion.hint(forUnknown: name, in: tables.map(\.name))
+        }
         if self.error.message.hasPrefix("no such function") {
             var functions: [String] = []
             try? self.database.rows("SELECT DISTINCT name FROM pragma_function_list") { functions.append($0.text(0)) }
-            return Suggestion.hint(for: last, in: functions)
+            return Suggestion.hint(forUnknown: name, in: functions)
         }
         guard self.error.message.hasPrefix("no such column") || self.error.message.contains("has no column named")
         else {
             return ""
         }
         let used = tables.filter { self.sql.firstName($0.name) != nil }
-        return Suggestion.hint(for: last, in: used.flatMap(\.columns).map { schema.columns[$0].name })
+        return Suggestion.hint(forUnknown: name, in: used.flatMap(\.columns).map { schema.columns[$0].name })
     }
 }

@@ -17,6 +17,12 @@ package enum Suggestion {
         self.closest(to: name, in: candidates).map { "; did you mean \($0)?" } ?? ""
     }
 
+    /// Does the same for a name that SQLite has not found, although a table out of its reach may have it.
+    static func hint(forUnknown name: String, in candidates: [String]) -> String {
+        let last: String = name.split(separator: ".").last.map { String($0) } ?? name
+        return self.hint(for: last, in: candidates.filter { $0.lowercased() != name.lowercased() })
+    }
+
     /// Returns the smallest number of edits that turn one name into the other. An edit inserts, removes, or replaces a
     /// byte, or swaps two neighbors.
     static func distance(_ first: [UInt8], _ second: [UInt8]) -> Int {
