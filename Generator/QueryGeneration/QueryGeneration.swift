@@ -17,6 +17,7 @@ package struct QueryGeneration: Sendable {
     /// What ``ReleaseCheck`` compares besides the migrations.
     private(set) var statements: [DeployedStatement] = []
     private(set) var columns: [Schema.Column] = []
+    private(set) var incompleteChildren: [IncompleteChildren] = []
     let configuration: SourceFile?
 
     /// Returns the name of the file that is generated from a query file or from the migrations.
@@ -87,6 +88,7 @@ package struct QueryGeneration: Sendable {
         database.define(settings, &log)
         var runner = MigrationRunner(database, computingRows: computingRows)
         runner.losses.accepted = settings.dropped
+        runner.accepted = settings.accepted.map(\.text)
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
         (self.log, database.computesRows) = (log, false)
@@ -99,6 +101,7 @@ package struct QueryGeneration: Sendable {
         var advice = DefaultsAdvice(settings, analyzer)
         var names: [String: String] = [:]
         var rows = SharedRows()
+        var children = ChildrenCheck(analyzer.indexed, settings)
         var outputs: [(file: SourceFile, functions: [QueryFunction])] = []
         for file in files.sorted(by: { $0.path < $1.path }) {
             ErrorOutput.begin(file, at: 0)
@@ -130,6 +133,7 @@ package struct QueryGeneration: Sendable {
                     try tables?.apply(to: &function, of: query, flow)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
+                    children.add(function, of: query, flow)
                     self.statements.append(DeployedStatement(function))
                 } catch {
                     self.log.error(file, error.offset, error.message)
@@ -137,6 +141,7 @@ package struct QueryGeneration: Sendable {
             }
             outputs.append((file, functions))
         }
+        self.incompleteChildren = children.findings(tables: tables?.structs ?? [], &self.log)
         self.files += outputs.map { file, functions in
             File(
                 name: Self.outputName(file.qualifiedName),

@@ -13,7 +13,10 @@ extension DqliteQueryable {
         _ query: DqliteQuery, as type: Record.Type = Record.self, options: DqliteCallOptions = .defaults,
         file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Record> {
-        try await self.query(query, options: options, file: file, line: line).decode(type, file: file, line: line)
+        let rows: DqliteRowSequence = try await self.query(query, options: options, file: file, line: line)
+        return DqliteDecodedRowSequence(rows: rows) { [order = query.columnOrder] row throws(DqliteDecodingError) in
+            try row.decode(type, in: order, file: file, line: line)
+        }
     }
 
     /// Runs a statement that returns exactly one row, and returns it as a record.
@@ -25,7 +28,7 @@ extension DqliteQueryable {
         file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> Record {
         try await self.query(query, options: options, file: file, line: line).one(of: query, file: file, line: line) {
-            row throws(DqliteDecodingError) in try row.decode(type, file: file, line: line)
+            row throws(DqliteDecodingError) in try row.decode(type, in: query.columnOrder, file: file, line: line)
         }
     }
 
@@ -39,7 +42,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Record? {
         try await self.query(query, options: options, file: file, line: line)
             .atMostOne(of: query, file: file, line: line) {
-                row throws(DqliteDecodingError) in try row.decode(type, file: file, line: line)
+                row throws(DqliteDecodingError) in try row.decode(type, in: query.columnOrder, file: file, line: line)
             }
     }
 
@@ -86,6 +89,17 @@ extension DqliteQueryable {
             .atMostOne(of: query, file: file, line: line) {
                 row throws(DqliteDecodingError) in try row.decode(type, file: file, line: line)
             }
+    }
+}
+
+extension DqliteRow {
+    /// Returns the row as a record, with the ``DqliteQuery/columnOrder`` of its query.
+    func decode<Record: DqliteRecord>(
+        _: Record.Type, in order: [Int]?, file: String = #fileID, line: Int = #line
+    ) throws(DqliteDecodingError) -> Record {
+        var decoder = DqliteRowDecoder(self, file: file, line: line)
+        try decoder.arrangeColumns(for: Record.self, in: order)
+        return try Record(from: &decoder)
     }
 }
 

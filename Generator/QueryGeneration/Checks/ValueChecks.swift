@@ -1,7 +1,7 @@
 /// Finds values that do not fit the columns in which a statement stores them, or with which it compares them.
 struct ValueChecks {
     /// A kind of finding. The raw value is its name in `-- accept:`.
-    enum Kind: String, CaseIterable { case form, fraction, null, `enum`, order }
+    enum Kind: String, CaseIterable { case form, fraction, null, `enum`, order, children }
 
     let statement: TracedStatement
     /// A database for evaluating expressions.
@@ -16,6 +16,8 @@ struct ValueChecks {
             case .null: self.nulls
             case .enum: self.unknownCases
             case .order: self.constantOrders
+            // ``ChildrenCheck`` needs the structs of all statements.
+            case .children: []
             }
         var seen: Set<String> = []
         return findings.filter { seen.insert($0.message).inserted }.map {

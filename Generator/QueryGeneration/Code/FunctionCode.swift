@@ -135,7 +135,7 @@ struct FunctionCode {
     }
 
     func writeQuery(_ query: String, _ file: inout SwiftFile) {
-        let keyword = self.function.parameters.isEmpty ? "let" : "var"
+        let keyword = self.function.parameters.isEmpty && self.function.rowType == nil ? "let" : "var"
         for (index, piece) in self.function.pieces.enumerated() {
             switch piece {
             case .text(let text, let parameters):
@@ -168,6 +168,8 @@ struct FunctionCode {
             }
         }
         if self.function.isFinal, !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
+        guard self.function.rowType != nil else { return }
+        file.list("\(query).columnOrder = [", self.function.columnOrder.map(\.description), "]")
     }
 
     /// Returns the argument of `append` for a parameter, or for one of ``QueryFunction/otherForms``.

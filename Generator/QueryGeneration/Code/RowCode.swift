@@ -146,9 +146,11 @@ struct RowCode {
             file.block("\(self.access)init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError)") { file in
                 for property in properties { file.line("self.\(property.name) = try \(property.value)") }
             }
-            let keys: [String] = self.columns.filter { group == nil || $0.group == group }.map(\.key)
+            let own: [QueryFunction.Column] = self.columns.filter { group == nil || $0.group == group }
             file.line()
-            file.list("\(self.access)static var dqliteColumns: [String] { [", keys.map(SwiftFile.quoted), "] }")
+            for (list, names) in [("dqliteColumnNames", own.map(\.sqlName)), ("dqliteColumns", own.map(\.key))] {
+                file.list("\(self.access)static var \(list): [String] { [", names.map(SwiftFile.quoted), "] }")
+            }
         }
     }
 }

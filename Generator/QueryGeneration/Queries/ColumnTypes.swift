@@ -45,8 +45,9 @@ struct ColumnTypes {
             self.list.append(
                 QueryFunction.Column(
                     name: name, type: ValueType(type, isOptional: canBeNull), group: group,
-                    key: SwiftName.variable(sqlNames[index]) ?? "", isAnnotated: annotation != nil,
-                    choosesNull: canBeNull != column.canBeNull, hasDeclaredType: statement.declaredType(index) != nil))
+                    key: SwiftName.variable(sqlNames[index]) ?? "", sqlName: statement.columnName(index),
+                    isAnnotated: annotation != nil, choosesNull: canBeNull != column.canBeNull,
+                    hasDeclaredType: statement.declaredType(index) != nil))
         }
         if let annotation = unused.first {
             let hint = Suggestion.hint(for: annotation.name, in: self.list.map(\.name))

@@ -39,6 +39,8 @@ struct QueryFunction {
         var table: ValueType?
         /// The name without the number of a duplicate, or an empty string if the SQL gives the column no name.
         var key: String = ""
+        /// The name that SQLite reports.
+        var sqlName: String = ""
         var isAnnotated: Bool = false
         /// Whether a `!` or a `?` overrides the analysis.
         var choosesNull: Bool = false
@@ -70,6 +72,8 @@ struct QueryFunction {
     var rowType: String?
     /// Whether a table or another statement has defined the type of the rows.
     var sharesRowType = false
+    /// The index of the column for each property of a table's struct, or an empty array if they are in order.
+    var columnOrder: [Int] = []
     var pieces: [Piece]
     var isReadOnly: Bool
     /// The values that the pieces bind in another form. Their indexes follow those of the parameters.

@@ -67,6 +67,12 @@ struct TableRows {
         self.used.sorted { $0.key < $1.key }.map { RowCode($0, of: $1.table, $1.columns, self.settings) }
     }
 
+    var structs: [ChildrenCheck.Struct] {
+        self.used.sorted { $0.key < $1.key }.map {
+            ChildrenCheck.Struct(name: $0, columns: $1.columns, origins: Set($1.origins.flatMap { $0?.columns ?? [] }))
+        }
+    }
+
     var typeNames: Set<String> { Set(self.used.values.flatMap(\.columns).flatMap(\.type.identifiers)) }
 
     /// Gives the struct of a table to the result, and to each `sqlc.embed`, that has exactly its columns.
@@ -86,12 +92,13 @@ struct TableRows {
             let indexes: [Int] = columns.indices.filter { columns[$0].group == group }
             for table in tables {
                 guard let row = self.row(of: table, count: indexes.count, query.columnTypes),
-                    let isOptional = Self.match(row, indexes, of: columns, flow),
-                    group != nil || !isOptional && query.rowType?.text ?? row.type == row.type
+                    let (order, isOptional) = Self.match(row, indexes, of: columns, flow),
+                    group != nil ? order == indexes : !isOptional && query.rowType?.text ?? row.type == row.type
                 else { continue }
                 try self.use(row, by: function, at: query.nameOffset)
                 guard group != nil else {
                     (function.rowType, function.sharesRowType) = (row.type, true)
+                    function.columnOrder = order == indexes ? [] : order
                     return
                 }
                 for (index, own) in zip(indexes, row.columns) {
@@ -109,13 +116,14 @@ struct TableRows {
         if let row = self.used[ownType] { throw Self.conflict(row, at: query.rowType?.offset ?? query.nameOffset) }
     }
 
-    /// Returns whether the table's row can be missing, or `nil` if the columns at the indexes are not those of the row.
+    /// Returns the index for each column of a table's row, and whether the row can be missing. Returns `nil` if the
+    /// columns at the indexes are not those of the row.
     private static func match(_ row: Row, _ indexes: [Int], of columns: [QueryFunction.Column], _ flow: DataFlow)
-        -> Bool?
+        -> (order: [Int], isOptional: Bool)?
     {
         var indexes: [Int] = indexes
         if indexes.map({ columns[$0].key }) != row.columns.map(\.key) {
-            // The client finds columns in another order by their names, ignoring case.
+            // Released programs have a struct of the statement's own for other names.
             guard row.columns.allSatisfy({ !$0.key.isEmpty && $0.key.allSatisfy(\.isASCII) }) else { return nil }
             indexes = row.columns.compactMap { own in
                 indexes.first { columns[$0].key.lowercased() == own.key.lowercased() }
@@ -134,10 +142,10 @@ struct TableRows {
         if zip(canBeNull, row.columns).contains(where: {
             $0 && !$1.type.isOptional && $1.type.name != SwiftType.value.name
         }) {
-            return canBeNull.contains(false) ? nil : true
+            return canBeNull.contains(false) ? nil : (indexes, true)
         }
-        return columns[indexes[0]].group != nil && !canBeNull.contains(false)
-            && indexes.contains { flow.results[$0].sources?.canBeMissing == true }
+        let canBeMissing: Bool = indexes.contains { flow.results[$0].sources?.canBeMissing == true }
+        return (indexes, columns[indexes[0]].group != nil && !canBeNull.contains(false) && canBeMissing)
     }
 
     /// Returns `true` if a result can have the type of a table's column. The analysis can lose that type, for example

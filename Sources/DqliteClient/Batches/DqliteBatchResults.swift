@@ -32,7 +32,8 @@ public struct DqliteBatchOutput: Sendable {
 
     /// Decodes each row as a record.
     public func records<Record: DqliteRecord>(as type: Record.Type = Record.self) throws(DqliteError) -> [Record] {
-        try self.decoded { row throws(DqliteDecodingError) in try row.decode(type) }
+        let order: [Int]? = self.element.query.columnOrder
+        return try self.decoded { row throws(DqliteDecodingError) in try row.decode(type, in: order) }
     }
 
     /// Decodes the only row as a record. Throws an error if there is none, or if there are several.

@@ -26,14 +26,17 @@ public protocol DqliteRecord: Sendable {
     /// - Throws: ``DqliteDecodingError`` if a type cannot represent its value, or if there are too few columns.
     init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError)
 
-    /// The names of the columns that a generated row decodes, in order. For other records, this is empty.
+    /// The names that SQLite reports for the columns of a generated row, in order. For other records, this is empty.
     ///
-    /// If a result has one of these columns in another place, the row is decoded by the names. That fails unless each
-    /// name occurs exactly once. A column from a `*` must have its name, because a migration can replace it.
+    /// If each name occurs as often in a result as here, ignoring ASCII case, the row is decoded by these names.
+    static var dqliteColumnNames: [String] { get }
+
+    /// The same names in camel case, by which a generated row checks the order of any other result.
     static var dqliteColumns: [String] { get }
 }
 
 extension DqliteRecord {
+    public static var dqliteColumnNames: [String] { [] }
     public static var dqliteColumns: [String] { [] }
 }
 
@@ -85,10 +88,13 @@ public struct DqliteRowDecoder {
     }
 
     /// Returns the error of a type that cannot be created from the row.
-    func rejection(of type: Any.Type) -> DqliteDecodingError {
-        DqliteDecodingError(
-            .invalidRecord, columnName: "", columnIndex: -1, targetType: "\(type)", valueType: nil, file: self.file,
-            line: self.line)
+    func rejection(
+        of type: Any.Type, _ reason: String? = nil, code: DqliteDecodingError.Code = .invalidRecord
+    ) -> DqliteDecodingError {
+        let index: Int = code == .columnCountMismatch ? self.cells.columnCount : -1
+        var error = DqliteDecodingError(code, columnName: "", columnIndex: index, targetType: "\(type)", valueType: nil)
+        (error.file, error.line, error.reason) = (self.file, self.line, reason)
+        return error
     }
 }
 
@@ -101,7 +107,7 @@ extension DqliteRow {
         _: Record.Type = Record.self, file: String = #fileID, line: Int = #line
     ) throws(DqliteDecodingError) -> Record {
         var decoder = DqliteRowDecoder(self, file: file, line: line)
-        try decoder.arrangeColumns(for: Record.self)
+        try decoder.arrangeColumns(for: Record.self, in: nil)
         return try Record(from: &decoder)
     }
 }

@@ -3,63 +3,63 @@ import Synchronization
 
 /// Keeps a generated row from taking one of its columns for another, whichever SQL has produced the result.
 extension DqliteRowDecoder {
-    /// Puts the cells into the order of ``DqliteRecord/dqliteColumns``. Only the first row of a result compares names.
+    /// Puts the cells into the `order` of a query. Without one, only the first row of a result compares names.
     @usableFromInline
-    mutating func arrangeColumns(for record: any DqliteRecord.Type) throws(DqliteDecodingError) {
+    mutating func arrangeColumns(for record: any DqliteRecord.Type, in order: [Int]?) throws(DqliteDecodingError) {
         let (columns, type): (DqliteColumns, ObjectIdentifier) = (self.cells.row.columns, ObjectIdentifier(record))
-        if columns.recordInOrder.load(ordering: .relaxed) == type { return }
-        var indexes: [Int]? = columns.reorderedRecord.withLock { $0?.type == type ? $0?.indexes : nil }
-        if indexes == nil { indexes = try self.indexes(for: record, in: columns) }
+        if order?.isEmpty ?? (columns.recordInOrder.load(ordering: .relaxed) == type) { return }
+        var indexes: [Int]? = order ?? columns.reorderedRecord.withLock { $0?.type == type ? $0?.indexes : nil }
+        if indexes == nil { indexes = try self.indexes(for: record) }
         guard let indexes else { return columns.recordInOrder.store(type, ordering: .relaxed) }
-        columns.reorderedRecord.withLock { $0 = (type, indexes) }
+        if order == nil { columns.reorderedRecord.withLock { $0 = (type, indexes) } }
         let cells: [DqliteCell] = self.remainingCells()
-        self.reordered = indexes.reversed().map { cells[$0] }
+        self.reordered = indexes.prefix(while: cells.indices.contains).reversed().map { cells[$0] }
     }
 
-    /// Returns the column for each property, or `nil` if no column is out of place. A column with an unknown name, such
-    /// as an expression, stands for a property only if the statement itself lists it.
-    private func indexes(
-        for record: any DqliteRecord.Type, in columns: DqliteColumns
-    ) throws(DqliteDecodingError) -> [Int]? {
-        let (own, names): ([String], [String]) = (record.dqliteColumns, columns.names)
-        let isUnchanged: Bool =
-            own.count <= names.count && zip(own, names).allSatisfy { $0 == $1 || Self.key($0) == Self.key($1) }
-        if isUnchanged { return nil }
+    /// Returns the column for each property, or `nil` if no column is out of place. Equal names are taken in order.
+    private func indexes(for record: any DqliteRecord.Type) throws(DqliteDecodingError) -> [Int]? {
+        let (own, names): ([String], [String]) = (record.dqliteColumnNames, self.cells.row.columns.names)
+        guard !own.isEmpty, own != names else { return own.isEmpty ? try self.fallback(for: record) : nil }
+        func folded(_ name: String) -> [UInt8] { name.utf8.map { (0x41...0x5a).contains($0) ? $0 + 0x20 : $0 } }
+        var rest: [[UInt8]: [Int]] = Dictionary(grouping: names.indices.reversed()) { folded(names[$0]) }
+        let indexes: [Int] = own.compactMap { rest[folded($0)]?.popLast() }
+        let isExact: Bool = indexes.count == own.count && own.allSatisfy { rest[folded($0)] == [] }
+        return !isExact ? try self.fallback(for: record) : indexes.elementsEqual(own.indices) ? nil : indexes
+    }
+
+    /// Does the same by the rules that released programs rely on, so add none. A column with an unknown name, such as
+    /// an expression, stands for a property only if the statement itself lists it.
+    private func fallback(for record: any DqliteRecord.Type) throws(DqliteDecodingError) -> [Int]? {
+        let (own, names): ([String], [String]) = (record.dqliteColumns, self.cells.row.columns.names)
+        if names.starts(with: own, by: { $0 == $1 || Self.key($0) == Self.key($1) }) { return nil }
         let wanted: [String] = own.map(Self.key)
         let found: [String] = Self.keys(of: names, among: wanted)
-        // A row does not know whether its `addrStreet` stands for `addr:street` or for `addr_street`.
-        for (name, key) in zip(names, found) where !wanted.contains(key) {
-            let joined: String = Self.joinedKey(name)
-            guard wanted.contains(joined), let rival = found.firstIndex(of: joined) else { continue }
-            var error: DqliteDecodingError = self.rejection(of: record)
-            error.reason = "the columns \"\(name)\" and \"\(names[rival])\" fit the same property; select only one"
-            throw error
+        let exact: [String] = record.dqliteColumnNames
+        let labels = exact.count == own.count ? exact : own.enumerated().map { $1.isEmpty ? "column\($0 + 1)" : $1 }
+        func refusal(_ reason: String) -> DqliteDecodingError { self.rejection(of: record, reason) }
+        guard own.count <= names.count else {
+            let lost: Int = wanted.firstIndex { !found.contains($0) } ?? names.count
+            throw self.rejection(of: record, "it lacks \"\(labels[lost])\"", code: .columnCountMismatch)
         }
-        func isInPlace(_ index: Int) -> Bool { index < min(own.count, names.count) && wanted[index] == found[index] }
+        // A row does not know whether its `addrStreet` stands for `addr:street` or for `addr_street`.
+        for (name, key) in zip(names, found) where !wanted.contains(key) && wanted.contains(Self.joinedKey(name)) {
+            guard let rival = found.firstIndex(of: Self.joinedKey(name)) else { continue }
+            throw refusal("the columns \"\(name)\" and \"\(names[rival])\" fit the same property; select only one")
+        }
+        func isInPlace(_ index: Int) -> Bool { index < own.count && wanted[index] == found[index] }
         let missing: Set<String> = Set(own.indices.filter { !isInPlace($0) }.map { wanted[$0] }).subtracting([""])
+        let list: String = labels.joined(separator: ", ")
         guard let stray = names.indices.first(where: { !isInPlace($0) && missing.contains(found[$0]) }) else {
             // A row has an empty name for a column that begins with no letter, such as `2fa`.
-            let others: [Int] = own.indices.prefix(names.count).filter {
+            let others: [Int] = own.indices.filter {
                 !isInPlace($0) && (!wanted[$0].isEmpty || found[$0].unicodeScalars.first?.properties.isXIDStart == true)
             }
-            guard let lost = Self.firstUnlisted(of: others, in: columns) else { return nil }
-            var error: DqliteDecodingError = self.rejection(of: record)
-            let labels: [String] = own.enumerated().map { $1.isEmpty ? "column\($0 + 1)" : $1 }
-            error.reason =
-                "it has the column \"\(names[lost])\" instead of \"\(labels[lost])\"; "
-                + "select \(labels.joined(separator: ", ")) by these names"
-            throw error
+            guard let lost = Self.firstUnlisted(of: others, in: self.cells.row.columns) else { return nil }
+            throw refusal("it has the column \"\(names[lost])\" instead of \"\(labels[lost])\"; select \(list) by name")
         }
-        let indexes: [Int] = wanted.compactMap { key in found.count { $0 == key } == 1 ? found.firstIndex(of: key) : nil
-        }
-        guard Set(indexes).count == own.count else {
-            var error: DqliteDecodingError = self.rejection(of: record)
-            error.reason =
-                "column \(stray) \"\(names[stray])\" is out of place; "
-                + "select \(own.joined(separator: ", ")) in this order"
-            throw error
-        }
-        return indexes
+        let indexes: [Int] = wanted.filter { key in found.count { $0 == key } == 1 }.compactMap(found.firstIndex(of:))
+        if Set(indexes).count == own.count { return indexes }
+        throw refusal("column \(stray) \"\(names[stray])\" is out of place; select \(list) in this order")
     }
 
     /// Returns the first of these columns that only a `*` has selected, so that a migration can have put it there.
@@ -111,17 +111,11 @@ extension DqliteRowDecoder {
     }
 
     /// Returns the key of a name with `defaults: 1`, where the words after a colon belong to the name.
-    private static func joinedKey(_ name: String) -> String {
-        Self.key(name.filter { $0 != ":" })
-    }
+    private static func joinedKey(_ name: String) -> String { Self.key(name.filter { $0 != ":" }) }
 
     /// Returns the letters and digits of a name in lowercase, without a suffix as in `id:1` or `id!: i64`.
     private static func key(_ name: String) -> String {
-        var key: String = ""
-        for scalar in name.lowercased().unicodeScalars {
-            if scalar == ":", !key.isEmpty { break }
-            if scalar != "_", scalar.properties.isXIDContinue { key.unicodeScalars.append(scalar) }
-        }
-        return key
+        func counts(_ scalar: Unicode.Scalar) -> Bool { scalar != "_" && scalar.properties.isXIDContinue }
+        return String(name.lowercased().unicodeScalars.drop { !counts($0) }.prefix { $0 != ":" }.filter(counts))
     }
 }

@@ -26,6 +26,11 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     /// Whether no client adapts the comparisons of this query. Generated functions set this, because their build has
     /// done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
     public var sendsSQLUnchanged = false
+    /// The index of the column for each value that a record decodes, or an empty array if the columns are in order.
+    ///
+    /// Generated functions set this, because their build knows each position. If it is `nil`, a generated row finds its
+    /// columns by ``DqliteRecord/dqliteColumnNames``. Fragments do not pass it on.
+    public var columnOrder: [Int]?
 
     /// Creates a query from a string that is not a literal.
     ///

@@ -17,6 +17,7 @@ struct NearestArticlesRow: DqliteRecord, Codable, Hashable {
         self.distance = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "distance"] }
     static var dqliteColumns: [String] { ["id", "distance"] }
 }
 
@@ -85,6 +86,7 @@ extension DqliteQueryable {
         query.bindings.append(json)
         query.bindings.append(count)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -155,6 +157,7 @@ extension DqliteBatch {
         query.bindings.append(json)
         query.bindings.append(count)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct AggregateWithFilterRow: DqliteRecord, Codable, Hashable {
         self.count = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["author", "sum", "count"] }
     static var dqliteColumns: [String] { ["author", "sum", "count"] }
 }
 
@@ -36,6 +37,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(minimum)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +54,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(minimum)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

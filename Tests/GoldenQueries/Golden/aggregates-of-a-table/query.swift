@@ -43,6 +43,9 @@ struct AggregatesOfATableRow: DqliteRecord, Codable, Hashable {
         self.titles = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "books", "counted", "sum", "total", "average", "first", "newest", "titles"
+    ] }
     static var dqliteColumns: [String] { ["books", "counted", "sum", "total", "average", "first", "newest", "titles"] }
 }
 
@@ -52,12 +55,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> AggregatesOfATableRow {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT count(*) AS books, count(pages) AS counted, sum(price) AS sum, total(price) AS total, avg(pages) AS average,
                     min(title) AS first, max(added) AS newest, group_concat(title) AS titles
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -67,12 +71,13 @@ extension DqliteBatch {
     mutating func aggregatesOfATable(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<AggregatesOfATableRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT count(*) AS books, count(pages) AS counted, sum(price) AS sum, total(price) AS total, avg(pages) AS average,
                     min(title) AS first, max(added) AS newest, group_concat(title) AS titles
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

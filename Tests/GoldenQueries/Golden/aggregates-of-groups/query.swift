@@ -28,6 +28,7 @@ struct AggregatesOfGroupsRow: DqliteRecord, Codable, Hashable {
         self.newest = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["author", "sum", "pages", "newest"] }
     static var dqliteColumns: [String] { ["author", "sum", "pages", "newest"] }
 }
 
@@ -37,10 +38,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<AggregatesOfGroupsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT author, sum(price) AS sum, sum(pages) AS pages, max(added) AS newest FROM book GROUP BY author
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -50,10 +52,11 @@ extension DqliteBatch {
     mutating func aggregatesOfGroups(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[AggregatesOfGroupsRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT author, sum(price) AS sum, sum(pages) AS pages, max(added) AS newest FROM book GROUP BY author
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

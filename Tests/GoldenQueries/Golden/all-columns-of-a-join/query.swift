@@ -49,6 +49,9 @@ struct AllColumnsOfAJoinRow: DqliteRecord, Codable, Hashable {
         self.authorName = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "id", "title", "author", "translator", "price", "pages", "cover", "in_print", "added", "author_name"
+    ] }
     static var dqliteColumns: [String] { [
         "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added", "authorName"
     ] }
@@ -66,6 +69,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -81,6 +85,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

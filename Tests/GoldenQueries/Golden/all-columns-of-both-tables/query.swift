@@ -23,6 +23,7 @@ struct AllColumnsOfBothTablesRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["book", "name", "id", "title"] }
     static var dqliteColumns: [String] { ["book", "name", "id", "title"] }
 }
 
@@ -38,6 +39,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -53,6 +55,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -46,6 +46,9 @@ struct AllColumnsRow: DqliteRecord, Codable, Hashable {
         self.added = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "id", "title", "author", "translator", "price", "pages", "cover", "in_print", "added"
+    ] }
     static var dqliteColumns: [String] { [
         "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added"
     ] }
@@ -63,6 +66,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -78,6 +82,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -17,6 +17,7 @@ struct AnnotatedTypesRow: DqliteCodableRecord {
         self.pages = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["price", "pages"] }
     static var dqliteColumns: [String] { ["price", "pages"] }
 }
 
@@ -33,6 +34,7 @@ extension DqliteQueryable {
         query.bindings.append(minimum)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -49,6 +51,7 @@ extension DqliteBatch {
         query.bindings.append(minimum)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

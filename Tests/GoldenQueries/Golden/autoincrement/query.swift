@@ -25,6 +25,7 @@ struct AddNoteRow: DqliteRecord, Codable, Hashable {
         self.due = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title", "due"] }
     static var dqliteColumns: [String] { ["id", "title", "due"] }
 }
 
@@ -43,6 +44,7 @@ struct PostponeNoteRow: DqliteRecord, Codable, Hashable {
         self.due = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["title", "due"] }
     static var dqliteColumns: [String] { ["title", "due"] }
 }
 
@@ -60,6 +62,7 @@ extension DqliteQueryable {
         query.bindings.append(title)
         query.bindings.append(due)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -78,6 +81,7 @@ extension DqliteQueryable {
         query.bindings.append(title)
         query.bindings.append(due)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -156,6 +160,7 @@ extension DqliteQueryable {
         query.bindings.append(due)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -174,6 +179,7 @@ extension DqliteQueryable {
         query.bindings.append(due)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -192,6 +198,7 @@ extension DqliteBatch {
         query.bindings.append(title)
         query.bindings.append(due)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -239,6 +246,7 @@ extension DqliteBatch {
         query.bindings.append(due)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

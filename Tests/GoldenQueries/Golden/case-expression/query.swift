@@ -17,6 +17,7 @@ struct CaseExpressionRow: DqliteRecord, Codable, Hashable {
         self.long = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["class", "long"] }
     static var dqliteColumns: [String] { ["class", "long"] }
 }
 
@@ -25,11 +26,12 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<CaseExpressionRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT CASE WHEN price > 10 THEN 'expensive' ELSE 'cheap' END AS class, CASE WHEN pages > 100 THEN pages END AS long
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -38,11 +40,12 @@ extension DqliteBatch {
     mutating func caseExpression(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[CaseExpressionRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT CASE WHEN price > 10 THEN 'expensive' ELSE 'cheap' END AS class, CASE WHEN pages > 100 THEN pages END AS long
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

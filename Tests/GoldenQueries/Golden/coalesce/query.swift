@@ -20,6 +20,7 @@ struct CoalescedColumnsRow: DqliteRecord, Codable, Hashable {
         self.either = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["pages", "person", "either"] }
     static var dqliteColumns: [String] { ["pages", "person", "either"] }
 }
 
@@ -28,11 +29,12 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<CoalescedColumnsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT coalesce(pages, 0) AS pages, ifnull(b.translator, b.author) AS person, coalesce(a.country, a.born) AS either
                 FROM book b LEFT JOIN author a ON a.id = b.translator
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -41,11 +43,12 @@ extension DqliteBatch {
     mutating func coalescedColumns(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[CoalescedColumnsRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT coalesce(pages, 0) AS pages, ifnull(b.translator, b.author) AS person, coalesce(a.country, a.born) AS either
                 FROM book b LEFT JOIN author a ON a.id = b.translator
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -37,6 +37,7 @@ struct ColumnTypesRow: DqliteRecord, Codable, Hashable {
         self.added = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title", "price", "pages", "cover", "in_print", "added"] }
     static var dqliteColumns: [String] { ["id", "title", "price", "pages", "cover", "inPrint", "added"] }
 }
 
@@ -45,10 +46,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<ColumnTypesRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT id, title, price, pages, cover, in_print, added FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -57,10 +59,11 @@ extension DqliteBatch {
     mutating func columnTypes(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[ColumnTypesRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT id, title, price, pages, cover, in_print, added FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

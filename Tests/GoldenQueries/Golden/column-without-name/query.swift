@@ -20,6 +20,7 @@ struct ColumnWithoutNameRow: DqliteRecord, Codable, Hashable {
         self.x = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["1", "2 + 3", "'x'"] }
     static var dqliteColumns: [String] { ["", "", "x"] }
 }
 
@@ -28,7 +29,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> ColumnWithoutNameRow {
-        let query = DqliteQuery(unsafeSQL: "SELECT 1, 2 + 3, 'x'", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT 1, 2 + 3, 'x'", isReadOnly: true)
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,7 +39,8 @@ extension DqliteBatch {
     mutating func columnWithoutName(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<ColumnWithoutNameRow> {
-        let query = DqliteQuery(unsafeSQL: "SELECT 1, 2 + 3, 'x'", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT 1, 2 + 3, 'x'", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -32,6 +32,7 @@ struct ReservedColumnsRow: DqliteRecord, Codable, Hashable {
         self.url = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["in", "class", "init", "self", "two words", "user_id", "URL"] }
     static var dqliteColumns: [String] { ["in", "class", "init", "self_", "twoWords", "userID", "url"] }
 }
 
@@ -40,10 +41,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> ReservedColumnsRow {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT 1 AS "in", 2 AS "class", 3 AS "init", 4 AS "self", 5 AS "two words", 6 AS "user_id", 7 AS "URL"
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,10 +54,11 @@ extension DqliteBatch {
     mutating func reservedColumns(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<ReservedColumnsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT 1 AS "in", 2 AS "class", 3 AS "init", 4 AS "self", 5 AS "two words", 6 AS "user_id", 7 AS "URL"
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

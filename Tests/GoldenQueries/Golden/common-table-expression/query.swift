@@ -31,6 +31,7 @@ struct CommonTableExpressionRow: DqliteRecord, Codable, Hashable {
         self.sum = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "name", "born", "country", "sum"] }
     static var dqliteColumns: [String] { ["id", "name", "born", "country", "sum"] }
 }
 
@@ -39,11 +40,12 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<CommonTableExpressionRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 WITH sums AS (SELECT author, sum(price) AS sum FROM book GROUP BY author)
                 SELECT a.id, a.name, a.born, a.country, sums.sum FROM author a LEFT JOIN sums ON sums.author = a.id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,11 +54,12 @@ extension DqliteBatch {
     mutating func commonTableExpression(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[CommonTableExpressionRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 WITH sums AS (SELECT author, sum(price) AS sum FROM book GROUP BY author)
                 SELECT a.id, a.name, a.born, a.country, sums.sum FROM author a LEFT JOIN sums ON sums.author = a.id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

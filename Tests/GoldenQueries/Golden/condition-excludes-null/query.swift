@@ -17,6 +17,7 @@ struct ConditionExcludesNullRow: DqliteRecord, Codable, Hashable {
         self.translator = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["pages", "translator"] }
     static var dqliteColumns: [String] { ["pages", "translator"] }
 }
 
@@ -25,10 +26,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<ConditionExcludesNullRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT pages, translator FROM book WHERE pages IS NOT NULL AND translator > 3
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,10 +39,11 @@ extension DqliteBatch {
     mutating func conditionExcludesNull(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[ConditionExcludesNullRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT pages, translator FROM book WHERE pages IS NOT NULL AND translator > 3
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

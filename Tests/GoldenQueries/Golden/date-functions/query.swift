@@ -23,6 +23,7 @@ struct DateFunctionsRow: DqliteRecord, Codable, Hashable {
         self.today = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["tomorrow", "day", "year", "today"] }
     static var dqliteColumns: [String] { ["tomorrow", "day", "year", "today"] }
 }
 
@@ -31,11 +32,12 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<DateFunctionsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT date(added, '+1 day') AS tomorrow, julianday(added) AS day, strftime('%Y', added) AS year, date('now') AS today
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -44,11 +46,12 @@ extension DqliteBatch {
     mutating func dateFunctions(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[DateFunctionsRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT date(added, '+1 day') AS tomorrow, julianday(added) AS day, strftime('%Y', added) AS year, date('now') AS today
                 FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

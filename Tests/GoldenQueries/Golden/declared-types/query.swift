@@ -23,6 +23,7 @@ struct DeclaredTypesRow: DqliteCodableRecord {
         self.tax = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["price", "sold", "size", "tax"] }
     static var dqliteColumns: [String] { ["price", "sold", "size", "tax"] }
 }
 
@@ -35,6 +36,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT price, sold, size, tax FROM item WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -47,6 +49,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT price, sold, size, tax FROM item WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -22,6 +22,7 @@ struct DeleteReturningRow: DqliteRecord, Codable, Hashable {
         self.due = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["reader", "due"] }
     static var dqliteColumns: [String] { ["reader", "due"] }
 }
 
@@ -38,6 +39,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -55,6 +57,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

@@ -22,6 +22,7 @@ struct DuplicateColumnsRow: DqliteRecord, Codable, Hashable {
         self.name2 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "name"] }
     static var dqliteColumns: [String] { ["name", "name"] }
 }
 
@@ -55,6 +56,7 @@ struct DuplicateColumnsOfStarRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "name", "born", "country", "id", "title", "price"] }
     static var dqliteColumns: [String] { ["id", "name", "born", "country", "id", "title", "price"] }
 }
 
@@ -79,6 +81,7 @@ struct StarAndAliasRow: DqliteRecord, Codable, Hashable {
         self.price2 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title", "price", "price"] }
     static var dqliteColumns: [String] { ["id", "title", "price", "price"] }
 }
 
@@ -87,10 +90,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<DuplicateColumnsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, tag.name FROM author a JOIN tag ON tag.book = a.id + 1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -98,10 +102,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<DuplicateColumnsOfStarRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT author.id AS id, author.name, author.born, author.country, cheap_book.id AS id, cheap_book.title, cheap_book.price FROM author JOIN cheap_book ON cheap_book.id = 7 - author.id ORDER BY id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -110,10 +115,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<StarAndAliasRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT id, title, price AS price, -price AS price FROM cheap_book ORDER BY price
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -122,10 +128,11 @@ extension DqliteBatch {
     mutating func duplicateColumns(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[DuplicateColumnsRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, tag.name FROM author a JOIN tag ON tag.book = a.id + 1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -133,10 +140,11 @@ extension DqliteBatch {
     mutating func duplicateColumnsOfStar(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[DuplicateColumnsOfStarRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT author.id AS id, author.name, author.born, author.country, cheap_book.id AS id, cheap_book.title, cheap_book.price FROM author JOIN cheap_book ON cheap_book.id = 7 - author.id ORDER BY id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -145,10 +153,11 @@ extension DqliteBatch {
     mutating func starAndAlias(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[StarAndAliasRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT id, title, price AS price, -price AS price FROM cheap_book ORDER BY price
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct TeamsOfMatchRow: DqliteRecord, Codable, Hashable {
         self.guest = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["home", "guest"] }
     static var dqliteColumns: [String] { ["home", "guest"] }
 }
 
@@ -29,6 +30,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT home, guest FROM match WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -41,6 +43,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT home, guest FROM match WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -17,6 +17,7 @@ struct AddTaskRow: DqliteRecord, Codable, Hashable {
         self.size = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["priority", "size"] }
     static var dqliteColumns: [String] { ["priority", "size"] }
 }
 
@@ -34,6 +35,7 @@ extension DqliteQueryable {
         query.bindings.append(priority)
         query.bindings.append(size)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +54,7 @@ extension DqliteBatch {
         query.bindings.append(priority)
         query.bindings.append(size)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -20,6 +20,7 @@ public struct TicketsInStateRow: DqliteRecord, Codable, Hashable {
         self.priority = try row.decode()
     }
 
+    public static var dqliteColumnNames: [String] { ["id", "state", "priority"] }
     public static var dqliteColumns: [String] { ["id", "state", "priority"] }
 }
 
@@ -35,6 +36,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(state)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -50,6 +52,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(state)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -53,6 +53,10 @@ struct ExpressionsRow: DqliteRecord, Codable, Hashable {
         self.kind = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "twice", "more", "half", "part", "loud", "expensive", "gone", "negative", "length", "upper", "rounded",
+        "nonzero", "kind"
+    ] }
     static var dqliteColumns: [String] { [
         "twice", "more", "half", "part", "loud", "expensive", "gone", "negative", "length", "upper", "rounded",
         "nonzero", "kind"
@@ -74,6 +78,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(divisor)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -92,6 +97,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(divisor)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

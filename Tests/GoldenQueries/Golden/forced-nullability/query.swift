@@ -17,6 +17,7 @@ struct ForcedNullabilityRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["pages!", "title?"] }
     static var dqliteColumns: [String] { ["pages", "title"] }
 }
 
@@ -25,7 +26,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<ForcedNullabilityRow> {
-        let query = DqliteQuery(unsafeSQL: "SELECT pages AS \"pages!\", title AS \"title?\" FROM book", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT pages AS \"pages!\", title AS \"title?\" FROM book", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -34,7 +36,8 @@ extension DqliteBatch {
     mutating func forcedNullability(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[ForcedNullabilityRow]> {
-        let query = DqliteQuery(unsafeSQL: "SELECT pages AS \"pages!\", title AS \"title?\" FROM book", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT pages AS \"pages!\", title AS \"title?\" FROM book", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

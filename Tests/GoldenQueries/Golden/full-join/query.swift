@@ -17,6 +17,7 @@ struct FullJoinRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "title"] }
     static var dqliteColumns: [String] { ["name", "title"] }
 }
 
@@ -25,10 +26,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<FullJoinRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, b.title FROM book b FULL JOIN author a ON b.author = a.id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,10 +39,11 @@ extension DqliteBatch {
     mutating func fullJoin(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[FullJoinRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, b.title FROM book b FULL JOIN author a ON b.author = a.id
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct SearchRow: DqliteRecord, Codable, Hashable {
         self.rank = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["book", "text", "rank"] }
     static var dqliteColumns: [String] { ["book", "text", "rank"] }
 }
 
@@ -35,6 +36,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(words)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -50,6 +52,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(words)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -46,6 +46,9 @@ struct InsertReturningRow: DqliteRecord, Codable, Hashable {
         self.added = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "id", "title", "author", "translator", "price", "pages", "cover", "in_print", "added"
+    ] }
     static var dqliteColumns: [String] { [
         "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added"
     ] }
@@ -66,6 +69,7 @@ extension DqliteQueryable {
         query.bindings.append(author)
         query.bindings.append(price)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -85,6 +89,7 @@ extension DqliteBatch {
         query.bindings.append(author)
         query.bindings.append(price)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

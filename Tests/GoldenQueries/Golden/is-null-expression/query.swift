@@ -23,6 +23,7 @@ struct IsNullExpressionRow: DqliteRecord, Codable, Hashable {
         self.short = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["unknown", "other", "a", "short"] }
     static var dqliteColumns: [String] { ["unknown", "other", "a", "short"] }
 }
 
@@ -31,10 +32,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<IsNullExpressionRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT pages IS NULL AS unknown, pages IS NOT 3 AS other, title LIKE 'a%' AS a, pages BETWEEN 1 AND 9 AS short FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -43,10 +45,11 @@ extension DqliteBatch {
     mutating func isNullExpression(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[IsNullExpressionRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT pages IS NULL AS unknown, pages IS NOT 3 AS other, title LIKE 'a%' AS a, pages BETWEEN 1 AND 9 AS short FROM book
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct JoinUsingRow: DqliteRecord, Codable, Hashable {
         self.reader = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["book", "name", "reader"] }
     static var dqliteColumns: [String] { ["book", "name", "reader"] }
 }
 
@@ -36,6 +37,7 @@ extension DqliteQueryable {
         query.bindings.append(tag)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +54,7 @@ extension DqliteBatch {
         query.bindings.append(tag)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct JsonEachRow: DqliteRecord, Hashable {
         self.type = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["key", "value", "type"] }
     static var dqliteColumns: [String] { ["key", "value", "type"] }
 }
 
@@ -32,6 +33,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT key, value, type FROM json_each(:array)", isReadOnly: true)
         query.bindings.append(array)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -44,6 +46,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT key, value, type FROM json_each(:array)", isReadOnly: true)
         query.bindings.append(array)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -26,6 +26,7 @@ struct JsonFunctionsRow: DqliteRecord, Hashable {
         self.length = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["color", "size", "a", "object", "length"] }
     static var dqliteColumns: [String] { ["color", "size", "a", "object", "length"] }
 }
 
@@ -43,6 +44,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -60,6 +62,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct LeftJoinWithConditionRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "title"] }
     static var dqliteColumns: [String] { ["name", "title"] }
 }
 
@@ -26,10 +27,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<LeftJoinWithConditionRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.author = a.id WHERE b.price > 10
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -39,10 +41,11 @@ extension DqliteBatch {
     mutating func leftJoinWithCondition(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[LeftJoinWithConditionRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a.name, b.title FROM author a LEFT JOIN book b ON b.author = a.id WHERE b.price > 10
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct LeftJoinRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "title", "price"] }
     static var dqliteColumns: [String] { ["name", "title", "price"] }
 }
 
@@ -37,6 +38,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -54,6 +56,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct ContextOfFunctionsRow: DqliteRecord, Hashable {
         self.label = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["rest", "label"] }
     static var dqliteColumns: [String] { ["rest", "label"] }
 }
 
@@ -96,6 +97,7 @@ extension DqliteQueryable {
         query.bindings.append(price)
         query.bindings.append(price2)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -116,6 +118,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter4)
         query.bindings.append(parameter5)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -283,6 +286,7 @@ extension DqliteBatch {
         query.bindings.append(price)
         query.bindings.append(price2)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

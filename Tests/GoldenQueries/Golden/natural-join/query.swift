@@ -17,6 +17,7 @@ struct NaturalJoinRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "title"] }
     static var dqliteColumns: [String] { ["name", "title"] }
 }
 
@@ -25,10 +26,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<NaturalJoinRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT name, title FROM book NATURAL JOIN (SELECT id, name FROM author)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,10 +39,11 @@ extension DqliteBatch {
     mutating func naturalJoin(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[NaturalJoinRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT name, title FROM book NATURAL JOIN (SELECT id, name FROM author)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct OddTextRow: DqliteRecord, Codable, Hashable {
         self.other = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["four", "seven", "other"] }
     static var dqliteColumns: [String] { ["four", "seven", "other"] }
 }
 
@@ -31,13 +32,14 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> OddTextRow {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT '""\""' AS four, '""\"""\""' AS seven,
                     '\\(1) \\u{41} ""\"́ \u{7f}\u{1}\u{2028}	  
 
                 "' AS other
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -75,13 +77,14 @@ extension DqliteBatch {
     mutating func oddText(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<OddTextRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT '""\""' AS four, '""\"""\""' AS seven,
                     '\\(1) \\u{41} ""\"́ \u{7f}\u{1}\u{2028}	  
 
                 "' AS other
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

@@ -24,6 +24,7 @@ struct OwnTypesRow: DqliteRecord {
         self.later = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "born", "died", "later"] }
     static var dqliteColumns: [String] { ["id", "born", "died", "later"] }
 }
 
@@ -40,6 +41,7 @@ extension DqliteQueryable {
         query.bindings.append(id)
         query.bindings.append(born)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -56,6 +58,7 @@ extension DqliteBatch {
         query.bindings.append(id)
         query.bindings.append(born)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct StyleDollarsWithoutContextRow: DqliteRecord, Hashable {
         self.column2 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["2", "1"] }
     static var dqliteColumns: [String] { ["", ""] }
 }
 
@@ -161,6 +162,7 @@ extension DqliteQueryable {
         query.bindings.append(argument2)
         query.bindings.append(argument1)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -175,6 +177,7 @@ extension DqliteQueryable {
         query.bindings.append(parameter1)
         query.bindings.append(parameter2)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -375,6 +378,7 @@ extension DqliteBatch {
         query.bindings.append(argument2)
         query.bindings.append(argument1)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

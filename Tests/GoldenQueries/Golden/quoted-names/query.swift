@@ -20,6 +20,7 @@ struct QuotedNamesRow: DqliteRecord, Codable, Hashable {
         self.pages = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["title", "price", "pages"] }
     static var dqliteColumns: [String] { ["title", "price", "pages"] }
 }
 
@@ -28,10 +29,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<QuotedNamesRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT `title`, [price], `pages` FROM `book` WHERE `title` = 'it''s' OR title = '""\"' OR title = '\\'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -40,10 +42,11 @@ extension DqliteBatch {
     mutating func quotedNames(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[QuotedNamesRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT `title`, [price], `pages` FROM `book` WHERE `title` = 'it''s' OR title = '""\"' OR title = '\\'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct PeopleOfBookRow: DqliteRecord, Codable, Hashable {
         self.name = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "name"] }
     static var dqliteColumns: [String] { ["id", "name"] }
 }
 
@@ -33,6 +34,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -49,6 +51,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

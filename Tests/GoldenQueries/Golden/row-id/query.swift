@@ -17,6 +17,7 @@ struct RowIDsRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title"] }
     static var dqliteColumns: [String] { ["id", "title"] }
 }
 
@@ -29,6 +30,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT rowid, title FROM book WHERE rowid = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -41,6 +43,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT rowid, title FROM book WHERE rowid = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

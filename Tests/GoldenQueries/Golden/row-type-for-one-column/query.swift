@@ -14,6 +14,7 @@ struct TitleRow: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["title"] }
     static var dqliteColumns: [String] { ["title"] }
 }
 
@@ -26,6 +27,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -38,6 +40,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }

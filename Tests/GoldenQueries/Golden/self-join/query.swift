@@ -20,6 +20,7 @@ struct SelfJoinRow: DqliteRecord, Codable, Hashable {
         self.translator = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["title", "author", "translator"] }
     static var dqliteColumns: [String] { ["title", "author", "translator"] }
 }
 
@@ -37,6 +38,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -54,6 +56,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(book)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -17,6 +17,7 @@ struct BookSummary: DqliteRecord, Codable, Hashable {
         self.title = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title"] }
     static var dqliteColumns: [String] { ["id", "title"] }
 }
 
@@ -29,6 +30,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -40,6 +42,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE author = :author", isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +55,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE id = :id", isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -63,6 +67,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT id, title FROM book WHERE author = :author", isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -29,6 +29,7 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
             self.country = try row.decode()
         }
 
+        static var dqliteColumnNames: [String] { ["id", "name", "born", "country"] }
         static var dqliteColumns: [String] { ["id", "name", "born", "country"] }
     }
 
@@ -52,6 +53,7 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
             self.country = try row.decode()
         }
 
+        static var dqliteColumnNames: [String] { ["id", "name", "born", "country"] }
         static var dqliteColumns: [String] { ["id", "name", "born", "country"] }
     }
 
@@ -74,6 +76,9 @@ struct BookWithPeopleRow: DqliteRecord, Codable, Hashable {
         self.t = try TColumns(from: &row)
     }
 
+    static var dqliteColumnNames: [String] { [
+        "title", "id", "name", "born", "country", "price", "id", "name", "born", "country"
+    ] }
     static var dqliteColumns: [String] { [
         "title", "id", "name", "born", "country", "price", "id", "name", "born", "country"
     ] }
@@ -169,6 +174,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -265,6 +271,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

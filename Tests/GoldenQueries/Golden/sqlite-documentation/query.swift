@@ -25,6 +25,7 @@ struct Documentation1Row: DqliteRecord, Codable, Hashable {
         self.rowNumber = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["x", "y", "row_number"] }
     static var dqliteColumns: [String] { ["x", "y", "rowNumber"] }
 }
 
@@ -49,6 +50,7 @@ struct Documentation2Row: DqliteRecord, Codable, Hashable {
         self.rankOverWin2 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["x", "y", "row_number() OVER win1", "rank() OVER win2"] }
     static var dqliteColumns: [String] { ["x", "y", "rowNumberOverWin1", "rankOverWin2"] }
 }
 
@@ -70,6 +72,7 @@ struct Documentation3Row: DqliteRecord, Hashable {
         self.groupConcat = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "group_concat"] }
     static var dqliteColumns: [String] { ["a", "b", "groupConcat"] }
 }
 
@@ -94,6 +97,7 @@ struct Documentation4Row: DqliteRecord, Hashable {
         self.groupConcat = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["c", "a", "b", "group_concat"] }
     static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
@@ -118,6 +122,7 @@ struct Documentation5Row: DqliteRecord, Hashable {
         self.groupConcat = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "c", "group_concat"] }
     static var dqliteColumns: [String] { ["a", "b", "c", "groupConcat"] }
 }
 
@@ -142,6 +147,7 @@ struct Documentation6Row: DqliteRecord, Hashable {
         self.groupConcat = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["c", "a", "b", "group_concat"] }
     static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
@@ -172,6 +178,7 @@ struct Documentation8Row: DqliteRecord, Hashable {
         self.cumeDist = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "row_number", "rank", "dense_rank", "percent_rank", "cume_dist"] }
     static var dqliteColumns: [String] { ["a", "rowNumber", "rank", "denseRank", "percentRank", "cumeDist"] }
 }
 
@@ -196,6 +203,7 @@ struct Documentation9Row: DqliteRecord, Hashable {
         self.ntile4 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "ntile_2", "ntile_4"] }
     static var dqliteColumns: [String] { ["a", "b", "ntile2", "ntile4"] }
 }
 
@@ -229,6 +237,7 @@ struct Documentation10Row: DqliteRecord, Hashable {
         self.nthValue3 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["b", "lead", "lag", "first_value", "last_value", "nth_value_3"] }
     static var dqliteColumns: [String] { ["b", "lead", "lag", "firstValue", "lastValue", "nthValue3"] }
 }
 
@@ -250,6 +259,7 @@ struct Documentation16Row: DqliteRecord, Codable, Hashable {
         self.c = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "c"] }
     static var dqliteColumns: [String] { ["a", "b", "c"] }
 }
 
@@ -271,6 +281,7 @@ struct Documentation26Row: DqliteRecord, Hashable {
         self.value = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["rowid", "fullkey", "value"] }
     static var dqliteColumns: [String] { ["rowid", "fullkey", "value"] }
 }
 
@@ -292,6 +303,7 @@ struct Documentation27Row: DqliteRecord, Hashable {
         self.atom = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["rowid", "fullkey", "atom"] }
     static var dqliteColumns: [String] { ["rowid", "fullkey", "atom"] }
 }
 
@@ -313,6 +325,7 @@ struct Documentation33Row: DqliteRecord, Codable, Hashable {
         self.body = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
     static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
@@ -334,6 +347,7 @@ struct Documentation34Row: DqliteRecord, Codable, Hashable {
         self.body = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
     static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
@@ -355,6 +369,7 @@ struct Documentation35Row: DqliteRecord, Codable, Hashable {
         self.body = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
     static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
@@ -376,6 +391,7 @@ struct Documentation36Row: DqliteRecord, Codable, Hashable {
         self.body = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
     static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
@@ -397,6 +413,7 @@ struct Documentation38Row: DqliteRecord, Codable, Hashable {
         self.body = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
     static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
@@ -418,6 +435,7 @@ struct Documentation41Row: DqliteRecord, Codable, Hashable {
         self.maxC = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "max(c)"] }
     static var dqliteColumns: [String] { ["a", "b", "maxC"] }
 }
 
@@ -442,6 +460,7 @@ struct Documentation42Row: DqliteRecord, Codable, Hashable {
         self.maxC = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["a", "b", "min(c)", "max(c)"] }
     static var dqliteColumns: [String] { ["a", "b", "minC", "maxC"] }
 }
 
@@ -463,6 +482,7 @@ struct Documentation43Row: DqliteRecord, Codable, Hashable {
         self.column3 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["column1", "column2", "column3"] }
     static var dqliteColumns: [String] { ["column1", "column2", "column3"] }
 }
 
@@ -471,10 +491,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation1Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT x, y, row_number() OVER (ORDER BY y) AS row_number FROM t0 ORDER BY x
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -482,7 +503,7 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation2Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT x, y, row_number() OVER win1, rank() OVER win2
                 FROM t0
@@ -490,6 +511,7 @@ extension DqliteQueryable {
                        win2 AS (PARTITION BY y ORDER BY x)
                 ORDER BY x
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -497,12 +519,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation3Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a, b, group_concat(b, '.') OVER (
                   ORDER BY a ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING
                 ) AS group_concat FROM t1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -510,13 +533,14 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation4Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT c, a, b, group_concat(b, '.') OVER (
                   PARTITION BY c ORDER BY a RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING
                 ) AS group_concat
                 FROM t1 ORDER BY c, a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -524,12 +548,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation5Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a, b, c,
                        group_concat(b, '.') OVER (ORDER BY c) AS group_concat
                 FROM t1 ORDER BY a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -537,13 +562,14 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation6Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT c, a, b, group_concat(b, '.') FILTER (WHERE c!='two') OVER (
                   ORDER BY a
                 ) AS group_concat
                 FROM t1 ORDER BY a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -565,7 +591,7 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation8Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a AS a,
                        row_number() OVER win AS row_number,
@@ -576,6 +602,7 @@ extension DqliteQueryable {
                 FROM t2
                 WINDOW win AS (ORDER BY a)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -583,7 +610,7 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation9Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a AS a,
                        b AS b,
@@ -592,6 +619,7 @@ extension DqliteQueryable {
                 FROM t2
                 WINDOW win AS (ORDER BY a)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -599,7 +627,7 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation10Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT b AS b,
                        lead(b, 2, 'n/a') OVER win AS lead,
@@ -610,6 +638,7 @@ extension DqliteQueryable {
                 FROM t1
                 WINDOW win AS (ORDER BY b ROWS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -684,7 +713,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> Documentation16Row {
-        let query = DqliteQuery(unsafeSQL: "INSERT INTO t3(c) VALUES(random()) RETURNING a, b, c", isReadOnly: false)
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO t3(c) VALUES(random()) RETURNING a, b, c", isReadOnly: false)
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -856,12 +886,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation26Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT big.rowid, fullkey, value
                   FROM big, json_tree(big.json)
                  WHERE json_tree.type NOT IN ('object','array')
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -869,12 +900,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation27Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT big.rowid, fullkey, atom
                   FROM big, json_tree(big.json)
                  WHERE atom IS NOT NULL
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -931,10 +963,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation33Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -942,10 +975,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation34Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email = 'fts5'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -953,7 +987,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation35Row> {
-        let query = DqliteQuery(unsafeSQL: "SELECT sender, title, body FROM email('fts5')", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT sender, title, body FROM email('fts5')", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -961,10 +996,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation36Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY rank
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -983,10 +1019,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation38Row> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY bm25(email, 10.0, 5.0)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -1013,7 +1050,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation41Row> {
-        let query = DqliteQuery(unsafeSQL: "SELECT a, b, max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT a, b, max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -1021,7 +1059,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation42Row> {
-        let query = DqliteQuery(unsafeSQL: "SELECT a, b, min(c), max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT a, b, min(c), max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -1029,7 +1068,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<Documentation43Row> {
-        let query = DqliteQuery(unsafeSQL: "VALUES(1,2,3),(4,5,6)", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "VALUES(1,2,3),(4,5,6)", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -1038,10 +1078,11 @@ extension DqliteBatch {
     mutating func documentation1(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation1Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT x, y, row_number() OVER (ORDER BY y) AS row_number FROM t0 ORDER BY x
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1049,7 +1090,7 @@ extension DqliteBatch {
     mutating func documentation2(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation2Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT x, y, row_number() OVER win1, rank() OVER win2
                 FROM t0
@@ -1057,6 +1098,7 @@ extension DqliteBatch {
                        win2 AS (PARTITION BY y ORDER BY x)
                 ORDER BY x
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1064,12 +1106,13 @@ extension DqliteBatch {
     mutating func documentation3(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation3Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a, b, group_concat(b, '.') OVER (
                   ORDER BY a ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING
                 ) AS group_concat FROM t1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1077,13 +1120,14 @@ extension DqliteBatch {
     mutating func documentation4(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation4Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT c, a, b, group_concat(b, '.') OVER (
                   PARTITION BY c ORDER BY a RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING
                 ) AS group_concat
                 FROM t1 ORDER BY c, a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1091,12 +1135,13 @@ extension DqliteBatch {
     mutating func documentation5(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation5Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a, b, c,
                        group_concat(b, '.') OVER (ORDER BY c) AS group_concat
                 FROM t1 ORDER BY a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1104,13 +1149,14 @@ extension DqliteBatch {
     mutating func documentation6(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation6Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT c, a, b, group_concat(b, '.') FILTER (WHERE c!='two') OVER (
                   ORDER BY a
                 ) AS group_concat
                 FROM t1 ORDER BY a
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1132,7 +1178,7 @@ extension DqliteBatch {
     mutating func documentation8(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation8Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a AS a,
                        row_number() OVER win AS row_number,
@@ -1143,6 +1189,7 @@ extension DqliteBatch {
                 FROM t2
                 WINDOW win AS (ORDER BY a)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1150,7 +1197,7 @@ extension DqliteBatch {
     mutating func documentation9(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation9Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT a AS a,
                        b AS b,
@@ -1159,6 +1206,7 @@ extension DqliteBatch {
                 FROM t2
                 WINDOW win AS (ORDER BY a)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1166,7 +1214,7 @@ extension DqliteBatch {
     mutating func documentation10(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation10Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT b AS b,
                        lead(b, 2, 'n/a') OVER win AS lead,
@@ -1177,6 +1225,7 @@ extension DqliteBatch {
                 FROM t1
                 WINDOW win AS (ORDER BY b ROWS BETWEEN UNBOUNDED PRECEDING AND CURRENT ROW)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1261,7 +1310,8 @@ extension DqliteBatch {
         requiringChanges callChanges: Int? = nil,
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<Documentation16Row> {
-        let query = DqliteQuery(unsafeSQL: "INSERT INTO t3(c) VALUES(random()) RETURNING a, b, c", isReadOnly: false)
+        var query = DqliteQuery(unsafeSQL: "INSERT INTO t3(c) VALUES(random()) RETURNING a, b, c", isReadOnly: false)
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }
@@ -1433,12 +1483,13 @@ extension DqliteBatch {
     mutating func documentation26(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation26Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT big.rowid, fullkey, value
                   FROM big, json_tree(big.json)
                  WHERE json_tree.type NOT IN ('object','array')
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1446,12 +1497,13 @@ extension DqliteBatch {
     mutating func documentation27(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation27Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT big.rowid, fullkey, atom
                   FROM big, json_tree(big.json)
                  WHERE atom IS NOT NULL
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1508,10 +1560,11 @@ extension DqliteBatch {
     mutating func documentation33(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation33Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1519,10 +1572,11 @@ extension DqliteBatch {
     mutating func documentation34(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation34Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email = 'fts5'
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1530,7 +1584,8 @@ extension DqliteBatch {
     mutating func documentation35(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation35Row]> {
-        let query = DqliteQuery(unsafeSQL: "SELECT sender, title, body FROM email('fts5')", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT sender, title, body FROM email('fts5')", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1538,10 +1593,11 @@ extension DqliteBatch {
     mutating func documentation36(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation36Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY rank
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1560,10 +1616,11 @@ extension DqliteBatch {
     mutating func documentation38(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation38Row]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT sender, title, body FROM email WHERE email MATCH 'fts5' ORDER BY bm25(email, 10.0, 5.0)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1594,7 +1651,8 @@ extension DqliteBatch {
     mutating func documentation41(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation41Row]> {
-        let query = DqliteQuery(unsafeSQL: "SELECT a, b, max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT a, b, max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1602,7 +1660,8 @@ extension DqliteBatch {
     mutating func documentation42(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation42Row]> {
-        let query = DqliteQuery(unsafeSQL: "SELECT a, b, min(c), max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT a, b, min(c), max(c) FROM tab1 GROUP BY a", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }
@@ -1610,7 +1669,8 @@ extension DqliteBatch {
     mutating func documentation43(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Documentation43Row]> {
-        let query = DqliteQuery(unsafeSQL: "VALUES(1,2,3),(4,5,6)", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "VALUES(1,2,3),(4,5,6)", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

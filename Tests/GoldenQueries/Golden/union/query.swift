@@ -22,6 +22,7 @@ struct UnionOfNamesRow: DqliteRecord, Codable, Hashable {
         self.born = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "born"] }
     static var dqliteColumns: [String] { ["name", "born"] }
 }
 
@@ -30,10 +31,11 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<UnionOfNamesRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT name, born FROM author UNION SELECT title, NULL FROM book ORDER BY 1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -42,10 +44,11 @@ extension DqliteBatch {
     mutating func unionOfNames(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[UnionOfNamesRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT name, born FROM author UNION SELECT title, NULL FROM book ORDER BY 1
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

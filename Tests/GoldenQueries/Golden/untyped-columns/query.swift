@@ -23,6 +23,7 @@ struct UntypedColumnsRow: DqliteRecord, Hashable {
         self.days = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["fee", "note", "settings", "days"] }
     static var dqliteColumns: [String] { ["fee", "note", "settings", "days"] }
 }
 
@@ -38,6 +39,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -53,6 +55,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

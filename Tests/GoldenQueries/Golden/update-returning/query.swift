@@ -20,6 +20,7 @@ struct UpdateReturningRow: DqliteRecord, Codable, Hashable {
         self.double = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "pages", "double"] }
     static var dqliteColumns: [String] { ["id", "pages", "double"] }
 }
 
@@ -35,6 +36,7 @@ extension DqliteQueryable {
                 """, isReadOnly: false)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -52,6 +54,7 @@ extension DqliteBatch {
                 """, isReadOnly: false)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -22,6 +22,7 @@ struct UpsertRow: DqliteRecord, Codable, Hashable {
         self.reader = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["due", "reader"] }
     static var dqliteColumns: [String] { ["due", "reader"] }
 }
 
@@ -42,6 +43,7 @@ extension DqliteQueryable {
         query.bindings.append(reader)
         query.bindings.append(due)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.record(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -63,6 +65,7 @@ extension DqliteBatch {
         query.bindings.append(reader)
         query.bindings.append(due)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.record() }
     }

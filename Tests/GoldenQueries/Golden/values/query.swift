@@ -17,6 +17,7 @@ struct ConstantsRow: DqliteRecord, Codable, Hashable {
         self.column2 = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["column1", "column2"] }
     static var dqliteColumns: [String] { ["column1", "column2"] }
 }
 
@@ -25,7 +26,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<ConstantsRow> {
-        let query = DqliteQuery(unsafeSQL: "VALUES (1, 'a'), (2, 'b')", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "VALUES (1, 'a'), (2, 'b')", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -34,7 +36,8 @@ extension DqliteBatch {
     mutating func constants(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[ConstantsRow]> {
-        let query = DqliteQuery(unsafeSQL: "VALUES (1, 'a'), (2, 'b')", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "VALUES (1, 'a'), (2, 'b')", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -20,6 +20,7 @@ struct ViewRowsRow: DqliteRecord, Codable, Hashable {
         self.price = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["id", "title", "price"] }
     static var dqliteColumns: [String] { ["id", "title", "price"] }
 }
 
@@ -28,7 +29,8 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<ViewRowsRow> {
-        let query = DqliteQuery(unsafeSQL: "SELECT id, title, price FROM cheap_book", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT id, title, price FROM cheap_book", isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -37,7 +39,8 @@ extension DqliteBatch {
     mutating func viewRows(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[ViewRowsRow]> {
-        let query = DqliteQuery(unsafeSQL: "SELECT id, title, price FROM cheap_book", isReadOnly: true)
+        var query = DqliteQuery(unsafeSQL: "SELECT id, title, price FROM cheap_book", isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -71,6 +71,10 @@ struct EventWithWarningsRow: DqliteCodableRecord {
         self.accepted = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { [
+        "id", "seconds", "day", "precise", "iso", "julian", "empty", "token", "done", "created", "price", "as_text",
+        "other_unit", "right_date", "right_seconds", "right_price", "accepted"
+    ] }
     static var dqliteColumns: [String] { [
         "id", "seconds", "day", "precise", "iso", "julian", "empty", "token", "done", "created", "price", "asText",
         "otherUnit", "rightDate", "rightSeconds", "rightPrice", "accepted"
@@ -92,6 +96,7 @@ struct EventTextsRow: DqliteRecord, Codable, Hashable {
         self.typed = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["event", "typed"] }
     static var dqliteColumns: [String] { ["event", "typed"] }
 }
 
@@ -107,6 +112,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 
@@ -132,6 +138,7 @@ extension DqliteQueryable {
                 """, isReadOnly: true)
         query.bindings.append(words)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -147,6 +154,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(id)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }
@@ -172,6 +180,7 @@ extension DqliteBatch {
                 """, isReadOnly: true)
         query.bindings.append(words)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

@@ -29,6 +29,7 @@ struct WindowFunctionsRow: DqliteRecord, Codable, Hashable {
         self.quarter = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["title", "number", "previous", "sum", "first", "quarter"] }
     static var dqliteColumns: [String] { ["title", "number", "previous", "sum", "first", "quarter"] }
 }
 
@@ -37,12 +38,13 @@ extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<WindowFunctionsRow> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT title, row_number() OVER w AS number, lag(title) OVER w AS previous, sum(price) OVER w AS sum,
                     first_value(price) OVER w AS first, ntile(4) OVER w AS quarter
                 FROM book WINDOW w AS (PARTITION BY author ORDER BY added)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return try await self.records(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -51,12 +53,13 @@ extension DqliteBatch {
     mutating func windowFunctions(
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[WindowFunctionsRow]> {
-        let query = DqliteQuery(
+        var query = DqliteQuery(
             unsafeSQL: """
                 SELECT title, row_number() OVER w AS number, lag(title) OVER w AS previous, sum(price) OVER w AS sum,
                     first_value(price) OVER w AS first, ntile(4) OVER w AS quarter
                 FROM book WINDOW w AS (PARTITION BY author ORDER BY added)
                 """, isReadOnly: true)
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.records() }
     }

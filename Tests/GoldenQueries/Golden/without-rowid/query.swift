@@ -20,6 +20,7 @@ struct CityWithCodeRow: DqliteRecord, Codable, Hashable {
         self.area = try row.decode()
     }
 
+    static var dqliteColumnNames: [String] { ["name", "code", "area"] }
     static var dqliteColumns: [String] { ["name", "code", "area"] }
 }
 
@@ -48,6 +49,7 @@ extension DqliteQueryable {
         var query = DqliteQuery(unsafeSQL: "SELECT name, code, area FROM city WHERE code = :code", isReadOnly: true)
         query.bindings.append(code)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return try await self.optionalRecord(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -78,6 +80,7 @@ extension DqliteBatch {
         var query = DqliteQuery(unsafeSQL: "SELECT name, code, area FROM city WHERE code = :code", isReadOnly: true)
         query.bindings.append(code)
         query.sendsSQLUnchanged = true
+        query.columnOrder = []
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.optionalRecord() }
     }

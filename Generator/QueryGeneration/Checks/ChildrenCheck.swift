@@ -1,0 +1,112 @@
+/// Compares the keys of each `json_object` that a result returns with the generated struct that decodes it. A migration
+/// makes the struct grow, but not the list of keys.
+struct ChildrenCheck {
+    /// A generated struct.
+    struct Struct {
+        var name: String
+        var columns: [QueryFunction.Column]
+        /// The stored columns behind the struct of a table or view.
+        var origins: Set<Int> = []
+    }
+
+    /// A call of `json_object` whose result has a type of the application.
+    private struct Object {
+        var query: Query
+        var result: QueryFunction.Column
+        var keys: [String]
+        /// The stored columns from which its values come.
+        var origins: Set<Int>
+    }
+
+    private let source: Catalog
+    private let settings: Configuration
+    /// A copy whose bytecode shows the arguments of `json_object`, which the other analyses must not see.
+    private var catalog: Catalog?
+    private var objects: [Object] = []
+    private var rows: [Struct] = []
+
+    /// The most arguments that a function can have in every version of SQLite.
+    private static let maximumArguments: Int = 127
+
+    init(_ source: Catalog, _ settings: Configuration) { (self.source, self.settings) = (source, settings) }
+
+    mutating func add(_ function: QueryFunction, of query: Query, _ flow: DataFlow) {
+        if let name = function.rowType, !function.sharesRowType {
+            self.rows.append(Struct(name: name, columns: function.columns))
+        }
+        let indexes: [Int] = zip(function.columns.indices, flow.results).filter { index, value in
+            let column: QueryFunction.Column = function.columns[index]
+            return column.isAnnotated && column.type.form == nil && column.type.name != "String"
+                && !Self.calls(behind: value, flow).isEmpty
+        }.map(\.0)
+        guard !indexes.isEmpty, !query.accepted.contains(.children), let catalog = self.catalogWithArguments(),
+            let flow = try? TracedStatement(function, of: query, in: catalog).flow
+        else { return }
+        for index in indexes where index < flow.results.count {
+            for call in Self.calls(behind: flow.results[index], flow) {
+                let arguments: [[Source]] = flow.operands(of: call).map(\.sortedSources)
+                let keys: [String] = stride(from: 0, to: arguments.count, by: 2).compactMap {
+                    let key: Instruction? = arguments[$0].count == 1 ? flow.instruction(arguments[$0][0]) : nil
+                    return key?.opcode == .string8 ? key?.p4 : nil
+                }
+                // Only the running statement knows a computed key.
+                guard !keys.isEmpty, keys.count * 2 == arguments.count else { continue }
+                let origins: Set<Int> = Set(flow.leaves(of: [call]) { _ in true }.compactMap(\.column))
+                self.objects.append(Object(query: query, result: function.columns[index], keys: keys, origins: origins))
+            }
+        }
+    }
+
+    /// Warns about each missing key, because a program that never gets such a child works.
+    func findings(tables: [Struct], _ diagnostics: inout Diagnostics) -> [IncompleteChildren] {
+        var findings: [IncompleteChildren] = []
+        for object in self.objects {
+            let (query, type): (Query, String) = (object.query, object.result.type.name)
+            let named: Struct? = (tables + self.rows).first { type == "DqliteChildren<\($0.name)>" }
+            guard let child = named ?? Self.table(for: object, among: tables) else { continue }
+            let condition: String = named == nil ? "if \(type) contains \(child.name), " : ""
+            for column in child.columns where !object.keys.contains(where: { Self.fits($0, column) }) {
+                let problem: String =
+                    "\(condition)\(query.name) fails for each child, because the json_object of \(object.result.name) "
+                    + "lacks the key \(Schema.quoted(column.sqlName)) of \(child.name)"
+                findings.append(
+                    IncompleteChildren(
+                        statement: query.name, column: column.sqlName, problem: problem, file: query.sql.file))
+                diagnostics.warning(
+                    query.sql.file, query.sql.offset(query.sql.firstName("json_object") ?? 0),
+                    problem + "; add the key" + (named == nil ? ", or else \"-- accept: children\"" : ""))
+            }
+        }
+        return findings
+    }
+
+    /// Returns the struct that a type probably contains if it may be an alias, which only Swift can resolve.
+    private static func table(for object: Object, among tables: [Struct]) -> Struct? {
+        guard !object.result.type.name.hasPrefix("DqliteChildren<") else { return nil }
+        return tables.filter { table in
+            !table.origins.isDisjoint(with: object.origins)
+                && object.keys.allSatisfy { key in table.columns.contains { self.fits(key, $0) } }
+        }.min { $0.columns.count < $1.columns.count }
+    }
+
+    /// Returns `true` if the client can take a key for a column, as it takes `paidAt` for `paid_at`.
+    private static func fits(_ key: String, _ column: QueryFunction.Column) -> Bool {
+        key.lowercased() == column.sqlName.lowercased()
+            || SwiftName.variable(key)?.lowercased() == column.key.lowercased()
+    }
+
+    /// Returns the calls of `json_object` that make a value or the elements of its array.
+    private static func calls(behind value: Value, _ flow: DataFlow) -> [Source] {
+        flow.leaves(of: value.sortedSources) { ["json_group_array", "json"].contains(flow.operation($0)) }
+            .filter { flow.operation($0) == "json_object" }
+    }
+
+    private mutating func catalogWithArguments() -> Catalog? {
+        if let catalog = self.catalog { return catalog }
+        self.catalog = try? self.source.withoutIndexes(keepsUnique: true, self.settings)
+        for count in stride(from: 2, through: Self.maximumArguments, by: 2) {
+            self.catalog?.database.declareFunction("json_object", argumentCount: count)
+        }
+        return self.catalog
+    }
+}
