@@ -48,9 +48,10 @@ final class FeedBenchmark: Sendable {
             defer { group.cancelAll() }
             let feeds: [Feed] = self.copies.map { Feed($0) }
             for feed in feeds { group.addTask { await feed.run() } }
+            let newest: Int = try await feeds[0].newestID()
             for user in 0..<Self.subscribers {
                 group.addTask {
-                    try await feeds[user % feeds.count].follow(String(user), after: 0) { _ in
+                    try await feeds[user % feeds.count].follow(String(user), after: newest) { _ in
                         self.delivered.add(1, ordering: .relaxed)
                     }
                 }

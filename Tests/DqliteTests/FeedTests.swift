@@ -14,6 +14,9 @@ final class FeedTests: Sendable {
         """
     private let received: Mutex<[String: [Int]]> = Mutex([:])
     private let isStalled: Atomic<Bool> = Atomic(true)
+    private let gaps: Atomic<Int> = Atomic(0)
+
+    private var gapCount: Int { self.gaps.load(ordering: .relaxed) }
 
     private func ids(_ user: String) -> [Int] { self.received.withLock { $0[user] ?? [] } }
 
@@ -81,6 +84,42 @@ final class FeedTests: Sendable {
         try await DqliteTestCluster.withDatabases(nodes: 1, migrations: migrations, running: work) { cluster in
             try await eventually { self.ids("fast") == [1] }
             await cluster.stop(1)
+        }
+    }
+
+    @Test func subscriberFailsOnlyIfItsEventsMayHaveExpired() async throws {
+        let expiry: String =
+            "CREATE TRIGGER expiry AFTER INSERT ON event BEGIN DELETE FROM event WHERE id <= new.id - 10; END"
+        let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema + expiry)])
+        try await DqliteTestCluster.withDatabases(nodes: 1, migrations: migrations) { cluster in
+            let database: DqliteDatabase = try cluster.database(1)
+            let feed: Feed = Feed(database, logger: Copies.logger)
+            async let _: Void = feed.run()
+            @Sendable func follow(_ user: String) async {
+                do { try await self.follow(user, on: feed) } catch {
+                    if error is Feed.Expired { self.gaps.add(1, ordering: .relaxed) }
+                }
+            }
+            async let _: Void = follow("fast")
+            async let _: Void = follow("quiet")
+            try await eventually { feed.subscribers.count == 2 }
+            for count in 1...20 {
+                try await self.post(1, to: database)
+                try await eventually { self.ids("fast").count == count }
+            }
+            try await database.execute("INSERT INTO event (inbox, text) VALUES ('quiet', '')")
+            try await eventually { self.ids("quiet") == [41] || self.gapCount > 0 }
+            #expect(self.gapCount == 0)
+
+            // The only event of `quiet` expires before any instance can see it.
+            let inboxes: [String] = ["quiet"] + Array(repeating: "fast", count: 11)
+            try await database.execute(
+                "INSERT INTO event (inbox, text) SELECT value, '' FROM json_each(\(DqliteJSON(inboxes)))")
+            try await eventually { self.gapCount == 2 || self.ids("fast").count > 20 }
+            try #require(self.gapCount == 2 && self.ids("fast").count == 20)
+            await follow("fast")
+            #expect(self.gapCount == 3)
+            #expect(try await feed.newestID() == 53)
         }
     }
 

@@ -9,10 +9,15 @@ import Synchronization
 /// of a slow subscriber wait in the table, and not in memory.
 final class Feed: ServiceLifecycle.Service {
     typealias Event = (id: Int, text: String)
-    typealias Subscriber = AsyncThrowingStream<Void, any Error>.Continuation
+    typealias Subscriber = AsyncThrowingStream<Int, any Error>.Continuation
 
     /// The newest ID has decreased, for example because the database was restored.
     struct Rewound: Error {}
+    /// Events after the subscriber's cursor were deleted. It must load the current state instead.
+    struct Expired: Error {}
+
+    /// Unlike `max(id)`, the counter of AUTOINCREMENT survives the deletion of events.
+    private static let counter: DqliteQuery = "SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'event'"
 
     private let database: DqliteDatabase
     private let logger: Logger
@@ -24,17 +29,29 @@ final class Feed: ServiceLifecycle.Service {
         (self.database, self.logger) = (database.reading(.local), logger)
     }
 
+    /// Returns the cursor for a new subscriber. Call this before you load the state that the events change.
+    func newestID() async throws -> Int { try await self.database.value(Self.counter, as: Int.self) }
+
+    /// Returns the highest ID up to which all events are deleted. Call this after reading events, to find a gap.
+    private func expiredID() async throws -> Int {
+        try await self.database.value("SELECT coalesce(min(id) - 1, (\(Self.counter))) FROM event", as: Int.self)
+    }
+
     /// Calls `handle` once for each event after `id`, in order, until the task is canceled or a shutdown begins.
     ///
     /// Throws if this instance is cut off. To continue on any instance, pass the ID of the last handled event.
+    /// Throws ``Expired`` if events that the subscriber may have missed are deleted.
     func follow(_ inbox: String, after id: Int, _ handle: (Event) async throws -> Void) async throws {
         var cursor: Int = id
-        for try await _ in self.changes(in: inbox).cancelOnGracefulShutdown() {
+        for try await quietUntil in self.changes(in: inbox).cancelOnGracefulShutdown() {
+            // The events of other inboxes can expire without harm.
+            cursor = max(cursor, quietUntil)
             var events: [Event]
             repeat {
                 let rows: DqliteRowSequence = try await self.database.query(
                     "SELECT id, text FROM event WHERE inbox = \(inbox) AND id > \(cursor) ORDER BY id LIMIT 100")
                 events = try await rows.decode((Int, String).self).collect()
+                guard try await self.expiredID() <= cursor else { throw Expired() }
                 for event in events { try await handle(event) }
                 cursor = events.last?.id ?? cursor
             } while events.count == 100 && !Task.isShuttingDownGracefully
@@ -42,8 +59,10 @@ final class Feed: ServiceLifecycle.Service {
     }
 
     /// Yields at once, and again whenever an inbox may have new events. A local read then sees them.
-    func changes(in inbox: String) -> AsyncThrowingStream<Void, any Error> {
-        AsyncThrowingStream(bufferingPolicy: .bufferingNewest(1)) { subscriber in
+    ///
+    /// Each value is an ID up to which the inbox has got no event since the previous value was taken.
+    func changes(in inbox: String) -> AsyncThrowingStream<Int, any Error> {
+        AsyncThrowingStream(bufferingPolicy: .bufferingOldest(1)) { subscriber in
             let key: Int = self.lastKey.add(1, ordering: .relaxed).newValue
             subscriber.onTermination = { _ in
                 self.inboxes.withLock { inboxes in
@@ -55,7 +74,7 @@ final class Feed: ServiceLifecycle.Service {
                 inboxes?[inbox, default: [:]][key] = subscriber
                 return inboxes != nil
             }
-            if isOpen { subscriber.yield() } else { subscriber.finish() }
+            if isOpen { subscriber.yield(0) } else { subscriber.finish() }
         }
     }
 
@@ -81,9 +100,7 @@ final class Feed: ServiceLifecycle.Service {
 
     private func wakeSubscribers() async throws {
         var cursor: Int?
-        // Unlike `max(id)`, the counter of AUTOINCREMENT survives the deletion of events.
-        let counter: DqliteQuery = "SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'event'"
-        for try await rows in self.database.observe(counter) {
+        for try await rows in self.database.observe(Self.counter) {
             let newest: Int = try rows[0].decode(Int.self)
             if let cursor {
                 guard newest >= cursor else { throw Rewound() }
@@ -93,11 +110,15 @@ final class Feed: ServiceLifecycle.Service {
                     guard let subscribers = self.inboxes.withLock({ $0?[inbox] }), woken.insert(inbox).inserted else {
                         continue
                     }
-                    for subscriber in subscribers.values { subscriber.yield() }
+                    for subscriber in subscribers.values { subscriber.yield(cursor) }
+                }
+                // The inboxes of deleted events are unknown.
+                if try await self.expiredID() > cursor {
+                    for subscriber in self.subscribers { subscriber.yield(cursor) }
                 }
             } else {
                 // These subscribers may have read before the live query began.
-                for subscriber in self.subscribers { subscriber.yield() }
+                for subscriber in self.subscribers { subscriber.yield(0) }
             }
             cursor = newest
             // On a busy database, many commits then share one run of the live query.
