@@ -20,6 +20,8 @@ struct LiveBenchmark {
         case inboxes
         /// Inserts with and without the subscribers of a feed.
         case feed
+        /// New jobs with and without failing ones.
+        case jobs
         /// More transactions than the copies can run.
         case overload
     }
@@ -58,6 +60,7 @@ struct LiveBenchmark {
             case .observers: try await benchmark.compareInserts()
             case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
             case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(turns)
+            case .jobs: try await JobBenchmark(leader: leader).run(turns)
             case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }

@@ -12,19 +12,18 @@ extension DqliteDatabase {
     /// }
     /// ```
     /// If a row cannot be decoded, or a closure throws, that is logged, counted, and retried with backoff. The other
-    /// rows go on, unless 1,000 failed rows precede them.
+    /// rows go on, unless more than 64 MiB of failed rows precede them.
     ///
     /// The metric `dqlite_client_jobs_failed` has one of these causes:
     ///
     /// - `closure`: `perform` threw an error.
     /// - `decoding`: the row does not fit its type, for example a new enum case after a rollback.
-    /// - `unchanged`: `perform` returned, but the query had the same row again. The first time, it runs again at once,
-    ///   because it may be a new job with a reused ID. AUTOINCREMENT rules that out.
+    /// - `unchanged`: `perform` returned without changing what the query reads, and the query has its row again.
     /// - `query`: the query failed, or a tenant's database could not be opened or migrated. All its rows wait.
     ///
     /// A failed row waits for its pause even if you correct it, but a new leader retries all rows at once. The query
-    /// runs again after each job, so a job can change or cancel others. A changed row that is still due runs again at
-    /// once, and takes turns with the others after 16 runs.
+    /// runs again after each commit that changes what it reads, so a job can change or cancel others. If a job commits
+    /// changes and its row is still due, it runs again at once, and takes turns with the others after 16 runs.
     ///
     /// A job's writes wait up to 10 minutes for the write lock, unless their options have a timeout, because a failed
     /// write would repeat the job. Outside a transaction, they also wait for disk space, and for a custom function or
@@ -66,7 +65,8 @@ extension DqliteDatabase {
     ///   - file: The caller's file, for the log.
     ///   - line: The caller's line, for the log.
     ///   - query: Selects the rows that are due, with their ID as the first column, and with the given `LIMIT`.
-    ///   - perform: Does a job, and then deletes or changes its row in the given database.
+    ///   - perform: Does a job, and then deletes or changes its row in the given database, whose ``name`` tells
+    ///     the tenant.
     public func runJobs<Job>(
         inDatabases names: DqliteQuery, migrations: DqliteMigrations,
         refreshingEvery interval: Duration = .seconds(60), file: String = #fileID, line: Int = #line,

@@ -25,7 +25,8 @@ public final class DqliteDatabase: Service {
     /// The client that sends the statements. It has some functions that the database itself lacks, such as
     /// ``DqliteClient/withConnection(options:file:line:_:)``.
     public let client: DqliteClient
-    private let name: String
+    /// The name of the database. For example, it tells a job which tenant it belongs to.
+    public let name: String
     let configuration: DqliteConfiguration
     package let node: DqliteNode
     /// Whether this service runs the node. If not, the service of another database runs it.

@@ -101,9 +101,9 @@ final class JobTests: Sendable {
         #expect(self.log.count("Cannot decode a job", "column 1") == self.failures("decoding"))
     }
 
-    @Test(.fullSizeOnly) func onlyAThousandBadRowsBlockTheOthers() async throws {
-        try await self.with(self.work("SELECT id, nullif(text, '') FROM outbox ORDER BY id", self.finish)) {
-            _, database in
+    @Test(.fullSizeOnly) func badRowsBlockTheOthersOnlyIfTheyFillTheLargestResult() async throws {
+        let query: DqliteQuery = "SELECT id, nullif(text, ''), zeroblob(70000) FROM outbox ORDER BY id"
+        try await self.with(self.work(query, self.finish)) { _, database in
             try await database.post(Array(repeating: "", count: 999) + ["a", "", "b"])
             try await eventually { self.log.messages.withLock { $0.contains { $0.hasPrefix("Too many jobs") } } }
             #expect(self.sent == ["a"])
@@ -147,14 +147,14 @@ final class JobTests: Sendable {
         let work: Work = self.work { database, id, text in
             if text == "unchanged" { return try await self.send(text) }
             try await self.finish(database, id, text)
-            guard self.sent == ["unchanged", "unchanged", "a"] else { return }
+            guard self.sent == ["unchanged", "a"] else { return }
             try await database.execute("DELETE FROM outbox WHERE text = 'b'; UPDATE outbox SET text = 'd' WHERE id = 4")
             try await database.execute("INSERT INTO outbox VALUES (\(id), 'a')")
         }
         try await self.with(work) { _, database in
             try await database.post(["unchanged", "a", "b", "c"])
             try await eventually { self.failures("unchanged") == 2 }
-            #expect(self.sent.sorted() == ["a", "a", "d", "unchanged", "unchanged", "unchanged"])
+            #expect(self.sent.sorted() == ["a", "a", "d", "unchanged", "unchanged"])
         }
     }
 

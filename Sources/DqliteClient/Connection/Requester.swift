@@ -92,7 +92,9 @@ struct Requester: Sendable {
             }.get()
             await self.link.yieldIfNeeded()
             do throws(WireError) {
-                return try response.message(revision: self.responseRevision)
+                let message: Message.Response = try response.message(revision: self.responseRevision)
+                RunningJob.current?.note((message as? ResultResponse)?.end)
+                return message
             } catch {
                 let violation = DqliteError.protocolViolation("\(error)", underlying: error)
                 self.link.close(violation)
@@ -200,6 +202,7 @@ struct Requester: Sendable {
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
             wantsDeclaredTypes: options.includesDeclaredTypes)
         (rows.origin, rows.wantsDigest) = (origin, options.context.wantsDigest)
+        if let job = RunningJob.current, self.link.encoding == .protobuf, !origin.query.onlyReads { rows.job = job }
         // Nodes up to 0.5.0 undo a write of a session if it is canceled, even after its first rows (rule 70).
         if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
         self.submit(request, reply: .parts(stream))
@@ -306,6 +309,10 @@ struct Requester: Sendable {
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
             request.wantsEnd = Message.needsDatabase && (self.inTransaction || self.mayBeInTransaction)
+            // The leader compares the responses of a turn with its own, whose session has another state.
+            if Message.needsDatabase, Message.mayWrite, self.turn == nil, RunningJob.current != nil {
+                (request.wantsEnd, request.wantsSessionState) = (true, true)
+            }
             request.acceptsEarlyResponse =
                 self.acceptsEarlyResponses || (options.context.beginsTransaction && options.sharesCommits)
             options.context.write?.mark(&request)

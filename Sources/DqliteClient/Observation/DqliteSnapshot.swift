@@ -26,22 +26,25 @@ public final class DqliteSnapshot: DqliteQueryable {
     private let transaction: DqliteTransaction?
     private let interrupts: @Sendable (DqliteError) -> Bool
     private let options: DqliteCallOptions
+    private let hashesRows: Bool
     /// The summary so far, or `nil` after the closure has returned.
     private let summary = Mutex<Summary?>(Summary())
 
     /// - Parameters:
     ///   - options: The consistency of the snapshot, and the default timeout of its queries.
+    ///   - hashesRows: Whether the digest of the summary covers the rows.
     ///   - interrupts: Returns whether an error voids the result, besides those of the member.
     init(
-        on session: DqliteConnection, options: DqliteCallOptions,
+        on session: DqliteConnection, options: DqliteCallOptions, hashesRows: Bool = true,
         interrupts: @escaping @Sendable (DqliteError) -> Bool = { _ in false }
     ) {
         (self.session, self.transaction, self.options, self.interrupts) = (session, nil, options, interrupts)
+        self.hashesRows = hashesRows
     }
 
     init(in transaction: DqliteTransaction, options: DqliteCallOptions) {
         (self.session, self.transaction) = (transaction.connection, transaction)
-        (self.options, self.interrupts) = (options, { _ in false })
+        (self.options, self.interrupts, self.hashesRows) = (options, { _ in false }, true)
     }
 
     func noteWrite() { self.summary.withLock { $0?.precedesWrite = true } }
@@ -84,7 +87,7 @@ public final class DqliteSnapshot: DqliteQueryable {
                 if let read { summary?.reads?.append(read) } else { summary?.reads = nil }
             }
             hasher.combine(result.columns.names)
-            for row in rows { row.hash(into: &hasher) }
+            if self.hashesRows { for row in rows { row.hash(into: &hasher) } }
             return DqliteRowSequence(columns: result.columns, rows: rows)
         } catch {
             if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown || self.interrupts(error) {

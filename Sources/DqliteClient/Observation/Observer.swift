@@ -37,6 +37,10 @@ final class Observer<Value> {
     private var wasLate = false
     /// The run that knows that the loop is handling a result.
     private var workerRun: WorkerRun?
+    /// Whether the digest of a result covers its rows.
+    private var comparesRows: Bool = true
+    /// Whether the deadline of ``current(afterChangeOr:)`` has caused its last result, and not a commit.
+    private(set) var wasRefreshed: Bool = false
 
     init(_ observation: DqliteObservation<Value>) {
         self.observation = observation
@@ -73,7 +77,7 @@ final class Observer<Value> {
     /// Waits until a commit changes the pages of the last result, or until `deadline`. Returns even an equal result.
     func current(afterChangeOr deadline: NIODeadline) async throws -> Value {
         if self.digest == nil { try await self.prepare() }
-        self.nextRefresh = deadline
+        (self.nextRefresh, self.comparesRows, self.wasRefreshed) = (deadline, false, false)
         let (value, summary) = try await self.nextResult(evenIfEqual: true)
         self.digest = summary.digest
         return value
@@ -83,6 +87,11 @@ final class Observer<Value> {
     /// no run can tell, because the state in between is gone (rule 53).
     private func mayHaveChangedRows() async -> Bool {
         guard let mark = self.writeMark, self.writes.hasWritten(to: self.database, since: mark) else { return false }
+        return await self.mayHaveChanged()
+    }
+
+    /// Returns `false` if the node confirms that no commit so far has changed the pages of the last result.
+    func mayHaveChanged() async -> Bool {
         guard let session = self.session, let change = self.change?.completion, !change.isCompleted else { return true }
         let isKnown = await self.client.readers.awaitReports(for: session)
         return !isKnown || change.isCompleted
@@ -150,6 +159,7 @@ final class Observer<Value> {
             // The node may be checking the reads on a snapshot of this session, so the next run needs a new one.
             change.link.cancel(change.id)
             self.session.take()?.drop()
+            self.wasRefreshed = true
         }
     }
 
@@ -168,7 +178,9 @@ final class Observer<Value> {
         options.context.minimumIndex = self.client.dialer.floor.minimumIndex(isLocal: session.link.isLocal)
         options.context.wantsDigest = self.observation.hasFixedQueries
         options.sendsSQLUnchanged = self.observation.options.sendsSQLUnchanged
-        let snapshot = DqliteSnapshot(on: session, options: options) { [client] in client.awaitsDefinition($0) }
+        let snapshot = DqliteSnapshot(on: session, options: options, hashesRows: self.comparesRows) { [client] in
+            client.awaitsDefinition($0)
+        }
         let start = self.client.now
         let result = await Turns.holding {
             // The node collects changes from the first query on. A commit just before it could have a row that the

@@ -57,8 +57,11 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     /// Receives all rows, and their digest if the request has asked for one and the node knows digests.
     func collectWithDigest() async throws(DqliteError) -> (rows: [DqliteRow], digest: [UInt8]?) {
         var (iterator, rows) = (self.makeAsyncIterator(), [DqliteRow]())
-        while let row = try await iterator.next() { rows.append(row) }
-        return (rows, iterator.stream?.digest)
+        while true {
+            while let row = try iterator.nextHere() { rows.append(row) }
+            guard let row = try await iterator.nextReceived() else { return (rows, iterator.stream?.digest) }
+            rows.append(row)
+        }
     }
 
     /// Iterates over the rows.
@@ -133,10 +136,8 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
 
     /// Returns all rows as an array.
     public func collect() async throws(DqliteError) -> [DqliteRow] {
-        var iterator = self.makeAsyncIterator()
-        var rows: [DqliteRow] = []
-        while let row = try await iterator.next() { rows.append(row) }
-        return rows
+        if case .collected(let rows) = self.source { return rows }
+        return try await self.collectWithDigest().rows
     }
 
     /// Decodes each row as a tuple.

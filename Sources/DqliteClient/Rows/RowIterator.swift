@@ -54,6 +54,8 @@ final class RowIterator {
     /// The statement that returned the rows.
     var origin: RowOrigin?
     var wantsDigest = false
+    /// The job that has sent the statement, if that may write.
+    var job: RunningJob?
     /// The digest of the result, once its last part has begun, if the node has sent one.
     private(set) var digest: [UInt8]?
     /// Called once, with the error if the query fails.
@@ -123,6 +125,9 @@ final class RowIterator {
         self.current = part
         try self.checked { reader throws(WireError) in try reader.begin(part.body, of: self.origin?.sql) }
         if self.wantsDigest { self.digest = try self.checked { _ throws(WireError) in try Self.digest(in: part.body) } }
+        if let job, let response = try? part.body.protobufMessage(RowsResponse.self) {
+            job.note(response, isCommitted: self.outcome == .committed)
+        }
     }
 
     /// Finds the field `digest` of a RowsResponse without decoding its values.

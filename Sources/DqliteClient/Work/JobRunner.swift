@@ -13,10 +13,10 @@ package struct JobRunner<Job>: Sendable {
         case query, decoding, closure, unchanged
     }
 
-    /// The time to wait for the report of a job's own commit. A run without a report needs a new session.
-    private static var reportDelay: TimeAmount { .milliseconds(10) }
-    /// The shortest wait for a retry, so that many rows that cannot be decoded share one run of the query.
-    private static var retryDelay: TimeAmount { .milliseconds(250) }
+    /// The time for which a result without changes serves further jobs. Its rows may depend on the clock.
+    private static var lifeOfResult: TimeAmount { .seconds(1) }
+    /// The step of the coarsest clock of SQL. A row that is due at its commit can take this long to appear.
+    private static var clockStep: TimeAmount { .seconds(1) }
 
     let client: DqliteClient
     let file: String
@@ -53,54 +53,70 @@ package struct JobRunner<Job>: Sendable {
                     return (try await jobs.rows.collect(), jobs)
                 })
             var (deadline, wasFull): (NIODeadline, Bool) = (.distantPast, false)
+            var secondLook: NIODeadline = .distantFuture
             while !Task.isCancelled {
+                limit.store(schedule.limit, ordering: .relaxed)
                 let result: Rows = try await observer.current(afterChangeOr: deadline)
                 backoff = .ofJobs
-                if !schedule.update(result.rows, at: self.client.now) { self.report(.unchanged, nil, in: name) }
+                if deadline >= secondLook { secondLook = .distantFuture }
+                if !observer.wasRefreshed { secondLook = self.client.now + Self.clockStep }
+                let unchanged: Int = schedule.update(result.rows, limit: schedule.limit, at: self.client.now)
+                for _ in 0..<unchanged { self.report(.unchanged, nil, in: name) }
                 if !exchange(&wasFull, with: schedule.isFull), wasFull {
                     self.client.logger.error(
                         "Too many jobs have failed; the jobs behind them wait", metadata: self.metadata(name))
                 }
-                deadline = try await self.runNext(of: &schedule, result.sequence, target, ObjectIdentifier(observer))
-                // The result may have been full of failed rows.
-                if limit.exchange(schedule.limit, ordering: .relaxed) < schedule.limit { deadline = self.client.now }
+                deadline = min(secondLook, try await self.runRows(of: &schedule, result.sequence, target, observer))
             }
         }
     }
 
-    /// Runs at most one job, because it may change the other rows. Returns the time at which to read them again.
-    private func runNext(
+    /// Runs jobs for as long as no commit changes their result. Returns the time at which to read the rows again.
+    private func runRows(
         of schedule: inout JobSchedule, _ sequence: DqliteDecodedRowSequence<Job>, _ target: Target,
-        _ loop: ObjectIdentifier
+        _ observer: Observer<Rows>
     ) async throws -> NIODeadline {
-        let (name, start): (String, NIODeadline) = (target.client.configuration.database, self.client.now)
-        for (key, row) in schedule.candidates(at: start) {
+        let expiry: NIODeadline = self.client.now + min(Self.lifeOfResult, self.interval)
+        while !schedule.needsMoreRows {
+            let start: NIODeadline = self.client.now
+            guard let (position, row) = schedule.next(at: start) else {
+                if schedule.hasFinishedRows { break }
+                return min(max(schedule.nextRetry, start + JobSchedule.retryDelay), start + self.interval)
+            }
             let job: Job
             do { job = try sequence.decode(row) } catch {
-                self.report(.decoding, error, in: name)
-                schedule.postpone(key, at: start)
+                self.report(.decoding, error, in: target.client.configuration.database)
+                schedule.postpone(position, at: start)
                 continue
             }
-            var succeeded: Bool = false
-            do {
-                let run: WorkerRun? = WorkerRun.current(for: self.client)
-                await run?.beginJob(of: loop)
-                defer { run?.endResult(of: loop) }
-                try Task.checkCancellation()
-                try await target.perform(job)
-                succeeded = true
-            } catch {
-                try Task.checkCancellation()
-                self.report(.closure, error, in: name)
-                // The other jobs would also have their effects, and then fail to record that.
-                if (error as? DqliteError)?.reaction(of: .work) == .waitForSpace {
-                    await self.client.board.eventLoop.wait(for: WorkerRun.pauseWithoutSpace)
-                }
+            let hasCommitted: Bool? = try await self.perform(job, in: target, loop: ObjectIdentifier(observer))
+            let isOutdated: Bool = await observer.mayHaveChanged()
+            let effect: JobSchedule.Effect? = hasCommitted.map {
+                isOutdated ? $0 ? .progress : .changesOfOthers : .nothing
             }
-            schedule.record(key, row, succeeded: succeeded, from: start, to: self.client.now)
-            return self.client.now + Self.reportDelay
+            schedule.record(effect, of: position, from: start, to: self.client.now)
+            if isOutdated || self.client.now >= expiry { break }
         }
-        return min(max(schedule.nextRetry, self.client.now + Self.retryDelay), self.client.now + self.interval)
+        return self.client.now
+    }
+
+    /// Runs a job. Returns whether its statements have committed changes, or `nil` if it has failed.
+    private func perform(_ job: Job, in target: Target, loop: ObjectIdentifier) async throws -> Bool? {
+        do {
+            let run: WorkerRun? = WorkerRun.current(for: self.client)
+            await run?.beginJob(of: loop)
+            defer { run?.endResult(of: loop) }
+            try Task.checkCancellation()
+            return try await RunningJob.perform { try await target.perform(job) }
+        } catch {
+            try Task.checkCancellation()
+            self.report(.closure, error, in: target.client.configuration.database)
+            // The other jobs would also have their effects, and then fail to record that.
+            if (error as? DqliteError)?.reaction(of: .work) == .waitForSpace {
+                await self.client.board.eventLoop.wait(for: WorkerRun.pauseWithoutSpace)
+            }
+            return nil
+        }
     }
 
     /// Calls `body` until it returns, the task is canceled, or the client stops. `body` may reset the backoff.

@@ -2,14 +2,17 @@ import NIOCore
 
 /// Decides which row of a result runs next, and remembers the rows that have failed.
 ///
-/// A row is recognized by its first column, because a job may change others before it fails. If two rows are confused,
-/// one runs earlier or later, but none is lost.
+/// A row is recognized by its first column, because a job may change others before it fails. Rows with equal ones are
+/// taken in order. If two rows are confused, one runs earlier or later, but none is lost.
 struct JobSchedule {
-    struct Key: Hashable {
-        /// A hash of the first column.
-        var id: Int
-        /// The number of earlier rows in the result with the same first column.
-        var rank: Int
+    /// The commits during a job that has returned without an error.
+    enum Effect {
+        /// No commit has changed the pages that the query reads.
+        case nothing
+        /// A commit has changed these pages, but the job's own statements have committed nothing.
+        case changesOfOthers
+        /// A commit has changed these pages, and the job's own statements have committed changes.
+        case progress
     }
 
     private struct Retry {
@@ -17,73 +20,160 @@ struct JobSchedule {
         var backoff: Backoff = .ofJobs
     }
 
-    /// The largest number of rows in a result. If all of them fail, the rows behind them wait.
-    static let maximumRows: Int = 1000
+    private struct Entry {
+        /// A hash of the first column.
+        let id: Int
+        var retry: Retry?
+        /// The effect of the job that has returned since the last result, and a hash of its row.
+        var finished: (effect: Effect, digest: Int)?
 
-    private var retries: [Key: Retry] = [:]
-    private var rows: [(key: Key, row: DqliteRow)] = []
-    /// The row whose job has succeeded since the last result.
-    private var finished: (key: Key, digest: Int)?
-    /// The number of consecutive jobs whose rows were due again with other values.
+        var isNew: Bool { self.retry == nil && self.finished == nil }
+        /// Whether the query has to read past this row.
+        var isInTheWay: Bool { self.retry != nil || self.finished.map { $0.effect != .progress } == true }
+    }
+
+    /// The size in bytes up to which a result grows. If all of its rows fail, the rows behind them wait.
+    static let maximumSize: Int = 64 << 20
+    /// The number of rows up to which a result grows, however large they are.
+    static let guaranteedRows: Int = 1000
+    /// The bytes that a row needs beside its values.
+    private static let rowOverhead: Int = 256
+    /// The shortest time between two searches for retries, so that many retries share one run of the query.
+    static let retryDelay: TimeAmount = .milliseconds(250)
+
+    private var rows: [DqliteRow] = []
+    /// One entry for each row, followed by those of the failed rows that new ones have pushed past the limit.
+    private var entries: [Entry] = []
+    /// The limit of the query that has returned the rows.
+    private var lastLimit: Int = 1
+    /// The number of rows that fit into ``maximumSize``, if they are as large as those of the last result.
+    private var capacity: Int = Self.guaranteedRows
+    /// The number of entries that are in the way.
+    private var obstacles: Int = 0
+    /// The position of the first new row, or the number of rows if none is new.
+    private var firstNew: Int = 0
+    /// The positions of the retries that were due at the last search, with the most urgent one last.
+    private var due: [Int] = []
+    private var nextSearch: NIODeadline = .distantPast
+    /// The number of consecutive jobs whose rows were due again after they had made progress.
     private var streak: Int = 0
     /// Until this time, new rows go first. Slow retries thus take at most half of the time from them.
     private var endOfYield: NIODeadline = .distantPast
     /// Whether the last job was a retry. However short it was, a new row goes next.
     private var hasRetried: Bool = false
+    /// Whether a job has returned since the last result, so that only the next result can tell what became of its row.
+    private(set) var hasFinishedRows: Bool = false
 
-    /// The number of rows to read next, which reaches past the failed ones.
-    var limit: Int { min(2 * self.retries.count + 1, Self.maximumRows) }
+    /// The number of rows to read next. It doubles while rows fail, so reading past them costs only their number.
+    var limit: Int { min(2 * self.obstacles + 1, self.capacity) }
+    /// Whether the result has no new row, but one with a higher limit may have one.
+    var needsMoreRows: Bool { self.isExhausted && self.rows.count >= self.lastLimit && self.limit > self.rows.count }
     /// Whether failed rows fill the largest result.
-    var isFull: Bool { self.rows.count == Self.maximumRows && self.rows.allSatisfy { self.retries[$0.key] != nil } }
+    var isFull: Bool { self.isExhausted && self.rows.count >= self.capacity }
     /// The time of the earliest retry of a row in the result.
-    var nextRetry: NIODeadline { self.rows.compactMap { self.retries[$0.key]?.due }.min() ?? .distantFuture }
-
-    /// Takes a new result. Returns `false` if the last job counts as failed, because its row keeps returning unchanged.
-    mutating func update(_ result: [DqliteRow], at now: NIODeadline) -> Bool {
-        var counts: [Int: Int] = [:]
-        self.rows = result.prefix(Self.maximumRows).map { row in
-            let id: Int = Self.digest(of: row, columns: 1)
-            defer { counts[id, default: 0] += 1 }
-            return (Key(id: id, rank: counts[id, default: 0]), row)
-        }
-        // New rows can push a failed one past the limit.
-        let keepsMissing: Bool = result.count >= self.limit && self.retries.count < Self.maximumRows
-        self.retries = self.retries.filter { $0.rank < counts[$0.id, default: 0] || keepsMissing && $1.due > now }
-        guard let (key, digest) = self.finished.take() else { return true }
-        if !self.rows.contains(where: { $0.key == key && Self.digest(of: $0.row) == digest }) {
-            // A row that keeps changing, but stays due, must let the others run.
-            self.streak = key.rank < counts[key.id, default: 0] ? self.streak + 1 : 0
-            self.retries[key] = self.streak >= 16 ? Retry(due: now) : nil
-        } else if self.retries[key] == nil {
-            // An equal row may have replaced it, because SQLite reuses IDs.
-            self.retries[key] = Retry(due: now)
-        } else {
-            self.postpone(key, at: now)
-            return false
-        }
-        return true
+    var nextRetry: NIODeadline {
+        self.rows.indices.reduce(.distantFuture) { min($0, self.entries[$1].retry?.due ?? .distantFuture) }
     }
 
-    /// Returns the rows that may run, with the most urgent one first.
-    func candidates(at now: NIODeadline) -> [(key: Key, row: DqliteRow)] {
-        func due(_ key: Key) -> NIODeadline { self.retries[key]?.due ?? .distantFuture }
-        let new: [(key: Key, row: DqliteRow)] = self.rows.filter { self.retries[$0.key] == nil }
-        let old: [(key: Key, row: DqliteRow)] = self.rows.filter { due($0.key) <= now }
-            .sorted { due($0.key) < due($1.key) }
-        return self.hasRetried || now < self.endOfYield ? new + old : old + new
+    private var isExhausted: Bool { self.firstNew == self.rows.count }
+
+    /// Takes a new result. Returns the number of jobs that count as failed, because they have changed nothing.
+    mutating func update(_ result: [DqliteRow], limit: Int, at now: NIODeadline) -> Int {
+        (self.rows, self.lastLimit, self.capacity) = (result, limit, Self.capacity(forRowsLike: result))
+        let missing: [Entry] = self.align(with: result.map { Self.digest(of: $0, columns: 1) })
+        if missing.contains(where: { $0.finished != nil }) { self.streak = 0 }
+        if result.count >= limit {
+            let waiting: [Entry] = missing.filter { $0.finished == nil && $0.retry?.due ?? now > now }
+            self.entries += waiting.prefix(self.capacity)
+        }
+        var unchanged: Int = 0
+        for position in result.indices {
+            guard let (effect, digest) = self.entries[position].finished else { continue }
+            self.entries[position].finished = nil
+            // A job can also have its row changed by another program, or by a task that it has not started.
+            if effect == .progress || effect == .changesOfOthers && Self.digest(of: result[position]) != digest {
+                // A row that keeps changing, but stays due, must let the others run.
+                self.streak += 1
+                self.entries[position].retry = self.streak >= 16 ? Retry(due: now) : nil
+            } else {
+                Self.postpone(&self.entries[position], at: now)
+                unchanged += 1
+            }
+        }
+        self.obstacles = self.entries.count(where: \.isInTheWay)
+        (self.firstNew, self.due, self.nextSearch, self.hasFinishedRows) = (0, [], .distantPast, false)
+        self.skipOldRows()
+        return unchanged
     }
 
-    /// Records that the closure has run for a row.
-    mutating func record(_ key: Key, _ row: DqliteRow, succeeded: Bool, from start: NIODeadline, to now: NIODeadline) {
-        self.hasRetried = self.retries[key] != nil
+    /// Gives each ID its entry, and returns the entries that are left over.
+    private mutating func align(with ids: [Int]) -> [Entry] {
+        // Most commits change one place in the result, so the rows before and after it need no search.
+        let count: Int = min(ids.count, self.entries.count)
+        var (head, tail): (Int, Int) = (0, 0)
+        while head < count, self.entries[head].id == ids[head] { head += 1 }
+        while head + tail < count, self.entries[self.entries.count - 1 - tail].id == ids[ids.count - 1 - tail] {
+            tail += 1
+        }
+        let changed: Range<Int> = head..<self.entries.count - tail
+        var old: [Int: [Entry]] = Dictionary(grouping: self.entries[changed].reversed(), by: \.id)
+        self.entries.replaceSubrange(
+            changed, with: ids[head..<ids.count - tail].map { old[$0]?.popLast() ?? Entry(id: $0) })
+        return old.values.flatMap { $0.reversed() }
+    }
+
+    /// Returns the most urgent row that may run. Record its end before you ask for the next one.
+    mutating func next(at now: NIODeadline) -> (position: Int, row: DqliteRow)? {
+        if self.due.isEmpty, now >= self.nextSearch {
+            self.nextSearch = now + Self.retryDelay
+            var found: [(time: NIODeadline, position: Int)] = []
+            for position in self.rows.indices where self.entries[position].finished == nil {
+                if let time = self.entries[position].retry?.due, time <= now { found.append((time, position)) }
+            }
+            self.due = found.sorted(by: >).map(\.position)
+        }
+        let new: Int? = self.isExhausted ? nil : self.firstNew
+        let prefersNew: Bool = self.hasRetried || now < self.endOfYield
+        return (prefersNew ? new ?? self.due.popLast() : self.due.popLast() ?? new).map { ($0, self.rows[$0]) }
+    }
+
+    /// Records that the closure has run for a row. The effect is `nil` if it has thrown an error.
+    mutating func record(_ effect: Effect?, of position: Int, from start: NIODeadline, to now: NIODeadline) {
+        self.hasRetried = self.entries[position].retry != nil
         if self.hasRetried { self.endOfYield = now + (now - start) }
-        if succeeded { self.finished = (key, Self.digest(of: row)) } else { self.postpone(key, at: now) }
+        guard let effect else { return self.postpone(position, at: now) }
+        let digest: Int = Self.digest(of: self.rows[position])
+        self.change(position) { $0.finished = (effect, digest) }
+        self.hasFinishedRows = true
     }
 
-    mutating func postpone(_ key: Key, at now: NIODeadline) {
-        var retry: Retry = self.retries[key] ?? Retry(due: now)
+    mutating func postpone(_ position: Int, at now: NIODeadline) {
+        self.change(position) { Self.postpone(&$0, at: now) }
+    }
+
+    private mutating func change(_ position: Int, _ body: (inout Entry) -> Void) {
+        if self.entries[position].isInTheWay { self.obstacles -= 1 }
+        body(&self.entries[position])
+        if self.entries[position].isInTheWay { self.obstacles += 1 }
+        self.skipOldRows()
+    }
+
+    private mutating func skipOldRows() {
+        while !self.isExhausted, !self.entries[self.firstNew].isNew { self.firstNew += 1 }
+    }
+
+    private static func postpone(_ entry: inout Entry, at now: NIODeadline) {
+        var retry: Retry = entry.retry ?? Retry(due: now)
         retry.due = now + TimeAmount(retry.backoff.nextPause())
-        self.retries[key] = retry
+        entry.retry = retry
+    }
+
+    private static func capacity(forRowsLike rows: [DqliteRow]) -> Int {
+        var (size, part): (Int, ObjectIdentifier?) = (0, nil)
+        for row in rows where exchange(&part, with: ObjectIdentifier(row.memory.object)) != part {
+            size += row.memory.withBytes { $0.count }
+        }
+        return max(Self.guaranteedRows, Self.maximumSize / (size / max(1, rows.count) + Self.rowOverhead))
     }
 
     private static func digest(of row: DqliteRow, columns: Int = .max) -> Int {

@@ -47,9 +47,10 @@ package final class WorkerRun: Sendable {
     }
 
     /// Returns the run of the current task if it belongs to the cluster of `client`. A task can outlive its run.
+    /// It then has none, unless its job is still running.
     static func current(for client: DqliteClient) -> WorkerRun? {
         guard let run = self.innermost, run.client.board === client.board else { return nil }
-        return run.hasEnded.load(ordering: .acquiring) ? nil : run
+        return run.hasEnded.load(ordering: .acquiring) && RunningJob.current == nil ? nil : run
     }
 
     private var phase: Phase { self.state.withLock { $0.phase } }
@@ -119,7 +120,7 @@ package final class WorkerRun: Sendable {
         self.client.logger.warning("Canceling the work on the leader, because it has not finished in time")
     }
 
-    /// Ends the protection of writes. Cancel the task of ``perform(_:)`` first.
+    /// Ends the protection of writes, except for running jobs. Cancel the task of ``perform(_:)`` first.
     package func end() {
         let deferred = self.change { state in
             state.phase = .over
@@ -194,8 +195,13 @@ package final class WorkerRun: Sendable {
     /// have its ID. This run is about to be canceled then, unless the client has yet to notice that its node leads.
     func checkIsOwn(_ leader: MemberConnection) throws(DqliteError) {
         let own = self.leader()
-        guard own != leader.address, !self.hasEnded.load(ordering: .acquiring) else { return }
-        throw DqliteError(.notLeader, reason: "the work on the leader writes only while it leads", leaderHint: own)
+        guard own != leader.address else { return }
+        let reason: String = "the work on the leader writes only while it leads"
+        guard self.hasEnded.load(ordering: .acquiring) else {
+            throw DqliteError(.notLeader, reason: reason, leaderHint: own)
+        }
+        // No cancellation will end the retries of this task, and its job would hold up the next run.
+        if RunningJob.current != nil { throw DqliteError(.cancelled, reason: reason) }
     }
 
     /// Runs a write, which ignores the cancellation of its task while the run is finishing.

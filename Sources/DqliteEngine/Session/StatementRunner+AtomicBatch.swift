@@ -90,7 +90,12 @@ extension StatementRunner {
     /// Returns the response of a batch whose statements have all run.
     func endBatch() -> SliceEnd {
         var parts = self.running.batch.take()?.parts(ofSize: self.configuration.partSize) ?? []
-        if self.hasNewSessionState, let last = parts.indices.last { parts[last] += self.trailer(changesRows: false) }
+        // A request without a session has no state, and learns only whether it has committed changes.
+        if self.isStateless ? self.running.context.wantsSessionState : self.hasNewSessionState,
+            let last = parts.indices.last
+        {
+            parts[last] += self.trailer(changesRows: false)
+        }
         return .finished(.heldRows(HeldResult(parts: parts, memory: self.database.parts.sessionMemory)))
     }
 

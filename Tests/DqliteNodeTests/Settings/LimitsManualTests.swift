@@ -34,7 +34,7 @@ import Testing
             "Unread rows on the disk": Self.size(PartQueue.maximumFileSize),
             "Closures of live queries": "\(Evaluations.limit)",
             "Pages that a live query tracks": "\(ChangeWatchers.maximumPages)",
-            "Rows that `runJobs` reads at a time": "\(JobSchedule.maximumRows)",
+            "Rows that `runJobs` reads at a time": Self.size(JobSchedule.maximumSize),
             "SQL and parameters that a node checks for `observe(query)`": Self.size(Observer<Int>.maximumCheckSize),
             "Databases that migrate": "\(SharedMigrations.limit)",
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
