@@ -38,6 +38,27 @@ struct ColumnNameTests {
         }
     }
 
+    @Test func orderOfAQueryReplacesTheNames() async throws {
+        try await self.withRows { database throws in
+            var query: DqliteQuery = "SELECT 1 AS ab, 2 AS a_b, 3"
+            // The last query shows that the statement has not kept an order.
+            for (order, a, b): ([Int]?, Int, Int) in [([], 1, 2), ([2, 0], 3, 1), (nil, 2, 1)] {
+                query.columnOrder = order
+                let expected = PairRecord(aB: a, ab: b)
+                var batch = DqliteBatch()
+                batch.add(query)
+                #expect(try await database.execute(batch).outputs[0].record() == expected)
+                #expect(try await database.record(query) == expected)
+                #expect(try await database.optionalRecord(query) == expected)
+                #expect(try await database.records(query).collect() == [expected])
+            }
+            for order in [[0, 3], [-1, 0], [0]] {
+                query.columnOrder = order
+                await #expect(throws: DqliteError.self) { try await database.record(query, as: PairRecord.self) }
+            }
+        }
+    }
+
     @Test func equalNamesAreTakenInOrder() async throws {
         try await self.withRows { database throws in
             let query: DqliteQuery = "SELECT a.username, a.id, b.id FROM member a, member b WHERE a.id < b.id"
