@@ -15,6 +15,8 @@ struct JobBenchmark {
         var wait: Double
         /// The mean CPU time of all three copies, with the insert, the deletion, and all retries in the meantime.
         var processor: Double
+        /// The same, less the CPU time of an equally long period without a new job.
+        var ownProcessor: Double
     }
 
     private static let failingRows: Int = 10_000
@@ -30,7 +32,8 @@ struct JobBenchmark {
             { try await self.measure(in: database, behind: 0) })
         Turns.showTitles("A new job, \(Self.failingRows) failing ones", "with", "without")
         Turns.show("ms until it starts", results.map { ($0.wait, $1.wait) }, digits: 1)
-        Turns.show("CPU ms", results.map { ($0.processor, $1.processor) }, digits: 1)
+        Turns.show("CPU ms of the job", results.map { ($0.ownProcessor, $1.ownProcessor) }, digits: 1)
+        Turns.show("with the retries in the meantime", results.map { ($0.processor, $1.processor) }, digits: 1)
     }
 
     private func measure(in database: DqliteDatabase, behind count: Int) async throws -> Cost {
@@ -65,13 +68,20 @@ struct JobBenchmark {
                 return (time - start).inSeconds * 1e3
             }
             _ = try await runJob()
-            // The first retries follow each other within seconds. After this time, most rows wait for 8 s or more.
+            // The first retries follow each other within seconds. Measure when the rows mostly wait.
             if count > 0 { try await Task.sleep(for: .seconds(16)) }
-            let before: Double = ProcessFigures.ownProcessorTime()
             var waits: [Double] = []
-            for _ in 0..<Self.jobs { waits.append(try await runJob()) }
-            let used: Double = ProcessFigures.ownProcessorTime() - before
-            return Cost(wait: median(waits), processor: used * 1e3 / Double(Self.jobs))
+            var (busy, idle): (Double, Double) = (0, 0)
+            for _ in 0..<Self.jobs {
+                let (start, before): (ContinuousClock.Instant, Double) = (.now, ProcessFigures.ownProcessorTime())
+                waits.append(try await runJob())
+                let between: Double = ProcessFigures.ownProcessorTime()
+                try await Task.sleep(for: start.duration(to: .now))
+                busy += between - before
+                idle += ProcessFigures.ownProcessorTime() - between
+            }
+            let scale: Double = 1e3 / Double(Self.jobs)
+            return Cost(wait: median(waits), processor: busy * scale, ownProcessor: (busy - idle) * scale)
         }
     }
 }
