@@ -15,7 +15,7 @@ package struct QueryGeneration: Sendable {
     /// The migrations in the generated code.
     private(set) var migrations: [MigrationRunner.Migration] = []
     /// What ``ReleaseCheck`` compares besides the migrations.
-    private(set) var statements: [DeployedStatement] = []
+    private(set) var statements: [QueryFunction] = []
     private(set) var columns: [Schema.Column] = []
     private(set) var incompleteChildren: [IncompleteChildren] = []
     let configuration: SourceFile?
@@ -134,7 +134,7 @@ package struct QueryGeneration: Sendable {
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
                     children.add(function, of: query, flow)
-                    self.statements.append(DeployedStatement(function))
+                    self.statements.append(function)
                 } catch {
                     self.log.error(file, error.offset, error.message)
                 }

@@ -23,6 +23,9 @@ import Testing
     private static let delete: String = "DELETE FROM customer WHERE id = 1 RETURNING id"
     private static let replace: String = "REPLACE INTO customer (id, name) VALUES (1, 'Ada') RETURNING id"
 
+    private static let children = "SELECT json_group_array(json_object('name', name, 'state', state)) FROM customer"
+    private static let withoutFax = "(id, name, city, state) SELECT id, name, city, state"
+
     private static func rebuild(_ old: String = "fax", _ new: String = "fax", copy: String = "SELECT *") -> String {
         """
         PRAGMA legacy_alter_table = ON; CREATE TABLE next (\(self.customer.replacing(old, with: new)));
@@ -126,6 +129,61 @@ import Testing
             "lost customer(state)", rebuild("CHECK (state IN ('new', 'old'))", ""),
             "UPDATE customer SET state = city RETURNING id"),
         Change("null customer.id, lost customer.id", rebuild("INTEGER", "INT"), insert),
+        Change("copy customer.fax", "UPDATE customer SET fax = trim(fax);" + rebuild(copy: withoutFax), select),
+        Change(
+            "copy customer.fax", "UPDATE customer SET fax = '' WHERE fax ISNULL;" + rebuild(copy: withoutFax), select),
+        Change(
+            "copy customer.fax",
+            rebuild(copy: withoutFax).replacing("FROM customer", with: "FROM customer WHERE fax <> ''"), select),
+        Change(
+            "copy customer.city",
+            rebuild(copy: "(id, name, fax, state) SELECT id, name, fax, state") + """
+                ALTER TABLE member RENAME TO m;
+                CREATE TABLE member (customer_id INTEGER REFERENCES customer ON DELETE CASCADE, city TEXT);
+                INSERT INTO member SELECT customer_id, city FROM m; DROP TABLE m;
+                """, select),
+        Change(
+            "copy member.customer_id, copy member.city",
+            """
+            DELETE FROM member WHERE rowid NOT IN (SELECT min(rowid) FROM member GROUP BY city); DROP TABLE member;
+            CREATE TABLE member (customer_id INTEGER REFERENCES customer ON DELETE CASCADE, city TEXT);
+            """, "SELECT customer_id, city FROM member"),
+        Change(
+            "check customer(state,closed)", "ALTER TABLE customer ADD closed CHECK (closed IS NULL OR state = 'old')",
+            "UPDATE customer SET state = 'new' RETURNING id", write: "UPDATE customer SET closed = 1 WHERE id = 2"),
+        Change(
+            "null customer.name", rebuild("NOT NULL UNIQUE", "UNIQUE"), children,
+            write: "UPDATE customer SET name = NULL"),
+        Change(
+            "enum customer.state", rebuild("'old'", "'old', 'gone'"), children,
+            write: "UPDATE customer SET state = 'gone'"),
+        Change(
+            "replace note(c)", "CREATE TABLE note (c REFERENCES customer)",
+            "UPDATE OR REPLACE customer SET name = 'Ada' WHERE id = 2 RETURNING id",
+            write: "INSERT INTO note VALUES (1)"),
+        Change(
+            "reference note(c)", "CREATE TABLE note (c REFERENCES customer ON DELETE SET NULL CHECK (c NOTNULL))",
+            delete,
+            write: "INSERT INTO note VALUES (1)"),
+        Change("lost customer", rebuild("UNIQUE", "UNIQUE ON CONFLICT IGNORE"), insert.replacing("Eve", with: "Ada")),
+        Change(
+            "meaning run", "ALTER TABLE member ADD fax TEXT",
+            "UPDATE customer SET city = (SELECT count(*) FROM customer NATURAL JOIN member) RETURNING city"),
+        Change("copy customer.fax", rebuild("fax TEXT", "fax TEXT DEFAULT (random())", copy: withoutFax), select),
+        Change(
+            "meaning run", "ALTER TABLE member ADD x; ALTER TABLE customer ADD x",
+            "SELECT name FROM customer NATURAL JOIN member"),
+        Change("meaning run", "ALTER TABLE member ADD x", "SELECT count(*) FROM member NATURAL JOIN member"),
+        Change("lost member(customer_id)", "DROP VIEW lonely; ALTER TABLE member DROP customer_id", delete),
+        Change(nil, rebuild(copy: "SELECT id, name, coalesce(fax, ''), city || '', state"), select),
+        Change(
+            nil,
+            """
+            ALTER TABLE customer ADD t TEXT; UPDATE customer SET t = fax;
+            ALTER TABLE customer DROP fax; ALTER TABLE customer RENAME t TO fax
+            """,
+            select),
+        Change(nil, "CREATE UNIQUE INDEX i ON customer (city)", select + " WHERE city = 'Rome'"),
         Change(nil, rebuild("fax TEXT", "\"Fax\" VARCHAR(20)"), select),
         Change(
             nil, rebuild("city TEXT", "city TEXT NOT NULL", copy: "SELECT id, name, fax, trim(city, '1'), state"),
@@ -156,7 +214,7 @@ import Testing
     /// Returns the statement's rows or error, the number of members, and whether it undoes the new release's write.
     private func outcome(of change: Change, migrating: Bool) throws -> [String] {
         let database: Database = Database()
-        try database.replay(Self.schema + Self.rows + (migrating ? change.migration : ""), changingRows: true)
+        try database.replay(Self.schema + Self.rows + (migrating ? change.migration : ""))
         try database.run("PRAGMA foreign_keys = ON")
         try? database.run(change.write)
         var outcome: [String] = []
@@ -237,7 +295,7 @@ import Testing
     func acceptedViewHidesNoLaterChange(migration: String, keys: [String]) throws {
         let harmless = """
             DROP VIEW lonely; CREATE VIEW lonely AS
-            SELECT *, 1 AS one FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
+            SELECT * FROM customer WHERE id > 0 AND NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id)
             """
         let query = "SELECT fax FROM lonely WHERE EXISTS (SELECT 1 FROM member WHERE member.city = name)"
         let check = try ReleaseCheck(
@@ -271,11 +329,11 @@ import Testing
     private func checkCities(of name: String, _ first: String, _ second: String) throws {
         let query = "SELECT city FROM \(name)"
         let database = Database()
-        try database.replay(Self.schema + Self.rows + first, changingRows: true)
+        try database.replay(Self.schema + Self.rows + first)
         try database.run("INSERT INTO customer (name, city) VALUES ('Abe', 'Oslo')")
         let cities = "(SELECT group_concat(city) FROM \(name))"
         let before = try #require(database.literal(of: cities))
-        try database.replay(second, changingRows: true)
+        try database.replay(second)
         let check = try ReleaseCheck(self.release([first, second], "SELECT 1"), against: self.release([first], query))
         #expect(check.keys == (database.literal(of: cities) == before ? [] : ["3_m view \(name.lowercased())"]))
     }
@@ -293,14 +351,96 @@ import Testing
             ])
     }
 
-    @Test func sampleRowsWarnOnlyAboutTheRebuiltTable() throws {
-        let other: String = "CREATE TABLE w (j TEXT, k AS (j ->> 'k') NOT NULL)"
-        for (source, count) in [("FROM customer", 0), ("FROM customer WHERE id < 100", 1)] {
-            let new: QueryGeneration = try self.release(
-                [other, Self.rebuild().replacing("FROM customer", with: source)], Self.select)
-            let check: ReleaseCheck = try ReleaseCheck(new, against: self.release([other], Self.select))
-            #expect(check.keys == [] && check.log.list.count == count, "\(check.log.list)")
-        }
+    @Test(arguments: [
+        ("", "", 0), (" WHERE id < 100", "", 5), (" WHERE id < 100", "accept: 3_m copy customer", 0),
+        (" WHERE abs(-9223372036854775807 - (id > 0))", "", 1),
+    ])
+    func copyThatTheSampleRowCannotProveIsAFinding(condition: String, line: String, count: Int) throws {
+        let other = "CREATE TABLE w (j TEXT, k AS (j ->> 'k') NOT NULL)"
+        let new = try self.release(
+            [other, Self.rebuild().replacing("FROM customer", with: "FROM customer" + condition)], Self.select, line)
+        let check = try ReleaseCheck(new, against: self.release([other], Self.select))
+        #expect(check.log.list.map(\.severity) == Array(repeating: .error, count: count), "\(check.log.list)")
+    }
+
+    private func keys(_ first: String, _ second: String, _ sql: String) throws -> [String] {
+        try ReleaseCheck(self.release([first, second], "SELECT 1"), against: self.release([first], sql)).keys
+    }
+
+    @Test(arguments: [
+        ("ALTER TABLE customer RENAME fax TO phone", "3_m fails run"),
+        ("PRAGMA legacy_alter_table = ON; ALTER TABLE customer RENAME TO client", "3_m fails run"),
+        ("DROP TABLE find; CREATE VIRTUAL TABLE find USING fts5(fax, name, content = customer)", "3_m view find"),
+        ("ALTER TABLE customer ADD note", nil),
+    ])
+    func virtualTableKeepsItsContent(migration: String, key: String?) throws {
+        let table = "CREATE VIRTUAL TABLE find USING fts5(name, fax, content = customer);"
+        let sql = "SELECT highlight(find, 0, '<', '>') FROM find WHERE find MATCH 'Ada'"
+        let database = Database()
+        try database.replay(Self.schema + Self.rows + table + "INSERT INTO find (find) VALUES ('rebuild');" + migration)
+        let reopened = Database()
+        try reopened.copy(database)
+        let result = reopened.literal(of: "(\(sql))")
+        #expect((result == "'<Ada>'") == (key == nil))
+        #expect(try self.keys(table, migration, sql) == [key].compactMap(\.self))
+    }
+
+    @Test(arguments: [("DECIMAL(6,2)", true), ("DATETIME", true), ("UUID", true), ("BIGINT", false)])
+    func typeWithOtherValuesIsAFinding(type: String, isReported: Bool) throws {
+        let rebuild =
+            "CREATE TABLE u (n \(type)); INSERT INTO u SELECT n FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t"
+        #expect(
+            try self.keys("CREATE TABLE t (n INTEGER)", rebuild, "SELECT n FROM t")
+                == (isReported ? ["3_m type t.n"] : []))
+    }
+
+    @Test(arguments: [
+        ("n UNIQUE ON CONFLICT IGNORE", "n UNIQUE ON CONFLICT REPLACE", true),
+        ("n NOT NULL ON CONFLICT FAIL", "n NOT NULL", true),
+        ("n REFERENCES customer DEFERRABLE INITIALLY DEFERRED", "n REFERENCES customer", true),
+        ("n REFERENCES customer", "n REFERENCES customer DEFERRABLE INITIALLY DEFERRED", false),
+        ("n UNIQUE ON CONFLICT ABORT", "n UNIQUE", false),
+    ])
+    func otherReactionToAViolationIsAFinding(old: String, new: String, isReported: Bool) throws {
+        let rebuild = "CREATE TABLE u (\(new)); INSERT INTO u SELECT n FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t"
+        let keys = try self.keys("CREATE TABLE t (\(old))", rebuild, "INSERT INTO t VALUES (1) RETURNING n")
+        #expect(keys == (isReported ? ["3_m lost t"] : []))
+    }
+
+    @Test(arguments: [
+        ("v (a, b) AS SELECT * FROM t", "b, a", true), ("v AS SELECT * FROM t", "b, a", false),
+        ("v AS SELECT DISTINCT * FROM t", "a, b, c", true), ("v AS SELECT * FROM t", "a, c, b", false),
+        // The rows stay the same, but every version of SQLite must give one answer.
+        ("v AS SELECT * FROM t LIMIT 5", "a, b, c", true),
+    ])
+    func columnsBehindAStarCount(view: String, columns: String, isReported: Bool) throws {
+        let rebuild = """
+            PRAGMA legacy_alter_table = ON; CREATE TABLE u (\(columns)); INSERT INTO u (a, b) SELECT a, b FROM t;
+            DROP TABLE t; ALTER TABLE u RENAME TO t
+            """
+        let keys = try self.keys("CREATE TABLE t (a, b); CREATE VIEW \(view)", rebuild, "SELECT a FROM v WHERE a > 0")
+        #expect(keys == (isReported ? ["3_m meaning run"] : []))
+    }
+
+    @Test func quotedStringFailsOnlyANewMigration() throws {
+        let migration = #"UPDATE customer SET fax = "token""#
+        let (old, new) = try (self.release([], Self.select), self.release([migration], Self.select))
+        #expect(ReleaseCheck(new, against: old).keys == ["2_m quoted"])
+        #expect(ReleaseCheck(new, against: new).keys == [])
+        let accepted = try self.release([migration], Self.select, "accept: 2_m quoted")
+        for deployed in [old, new] { #expect(ReleaseCheck(accepted, against: deployed).log.list == []) }
+    }
+
+    @Test func childrenThatLackANewColumnAreAFinding() throws {
+        let sql = """
+            -- column: members DqliteChildren<MemberRecord>
+            SELECT json_group_array(json_object('customer_id', customer_id, 'city', city)) AS members FROM member;
+            -- name: all :many
+            SELECT * FROM member
+            """
+        let (old, new) = try (self.release([], sql), self.release(["ALTER TABLE member ADD note TEXT"], sql))
+        #expect(ReleaseCheck(new, against: old).keys == ["queries.conf children run.note"])
+        #expect(ReleaseCheck(new, against: new).keys == [])
     }
 
     @Test func settingsAloneCanHarm() throws {

@@ -1,7 +1,7 @@
 internal import DqliteSQL
 
 /// A function to generate for a statement.
-struct QueryFunction {
+struct QueryFunction: Sendable {
     struct Parameter {
         /// How the statement uses the parameter.
         enum Kind {

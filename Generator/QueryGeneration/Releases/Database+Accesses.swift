@@ -1,15 +1,15 @@
 internal import CDqliteSQLite
 
-/// A use of a table that SQLite's authorizer reports. The names are in lowercase.
-struct Access: Hashable {
-    enum Kind { case read, insert, update, delete }
+/// A step of a statement that SQLite's authorizer reports. The names are in lowercase.
+struct Access {
+    enum Kind { case read, insert, update, delete, select, call }
 
     var kind: Kind
     var table: String
-    /// The column that is read or updated, or an empty string.
-    var column: String
+    /// The column that is read or updated, the function that is called, or an empty string.
+    var name: String
     /// The innermost trigger, view, or common table, or an empty string.
-    var context: String
+    var context: String = ""
 }
 
 extension Database {
@@ -21,24 +21,23 @@ extension Database {
         return database
     }
 
-    func disableTriggers() { _ = dqlite_sqlite3_set(self.connection, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0) }
-
     /// Returns what a statement uses, after SQLite has resolved its names.
     func accesses(of sql: String) throws(SQLError) -> [Access] {
         final class Recorder { var accesses: [Access] = [] }
         // A virtual table prepares statements of its own at its first use.
         _ = try self.prepare(sql)
-        let recorder: Recorder = Recorder()
+        let recorder = Recorder()
         sqlite3_set_authorizer(
             self.connection,
-            { recorder, action, table, column, _, context in
+            { recorder, action, table, name, _, context in
                 let kinds: [Int32: Access.Kind] = [
                     SQLITE_READ: .read, SQLITE_INSERT: .insert, SQLITE_UPDATE: .update, SQLITE_DELETE: .delete,
+                    SQLITE_SELECT: .select, SQLITE_FUNCTION: .call,
                 ]
                 guard let kind = kinds[action], let recorder else { return SQLITE_OK }
-                let names: [String] = [table, column, context].map { $0.map { String(cString: $0).lowercased() } ?? "" }
+                let names: [String] = [table, name, context].map { $0.map { String(cString: $0).lowercased() } ?? "" }
                 Unmanaged<Recorder>.fromOpaque(recorder).takeUnretainedValue().accesses.append(
-                    Access(kind: kind, table: names[0], column: names[1], context: names[2]))
+                    Access(kind: kind, table: names[0], name: names[1], context: names[2]))
                 return SQLITE_OK
             }, Unmanaged.passUnretained(recorder).toOpaque())
         defer { sqlite3_set_authorizer(self.connection, nil, nil) }
@@ -46,22 +45,20 @@ extension Database {
         return recorder.accesses
     }
 
-    /// Runs the SQL of a migration that the build has accepted.
-    ///
-    /// - Returns: The accesses of the statements that change rows, if those run.
-    @discardableResult
-    func replay(_ migration: String, changingRows: Bool) throws(SQLError) -> [Access] {
-        var (rest, accesses): (ArraySlice<UInt8>, [Access]) = ((Array(migration.utf8) + [0])[...], [])
+    /// Returns the opcode and the five operands of each instruction, or `nil` if the statement does not compile.
+    func program(of sql: String) -> [[String]]? {
+        var program: [[String]] = []
+        return (try? self.rows("EXPLAIN " + sql) { program.append((1...6).map($0.text)) }).map { program }
+    }
+
+    /// Runs the SQL of a migration that the build has accepted, except for statements that begin with some keywords.
+    func replay(_ migration: String, skipping keywords: [StaticString] = []) throws(SQLError) {
+        var rest: ArraySlice<UInt8> = (Array(migration.utf8) + [0])[...]
         while case (let statement?, let length) = try self.prepareFirst(rest) {
-            let text: String = String(decoding: rest.prefix(length), as: UTF8.self)
+            let text = SQLText(String(decoding: rest.prefix(length), as: UTF8.self))
             rest = rest.dropFirst(length)
-            if statement.isReadOnly, statement.columnCount > 0 { continue }
-            if SQLText(text).isWord(0, in: MigrationRunner.rowKeywords) {
-                guard changingRows else { continue }
-                accesses += try self.accesses(of: text)
-            }
+            if statement.isReadOnly && statement.columnCount > 0 || text.isWord(0, in: keywords) { continue }
             try MigrationLimits().run(in: self) { () throws(SQLError) in while try statement.step() {} }
         }
-        return accesses
     }
 }

@@ -1,85 +1,54 @@
-/// A statement as a generated function sends it.
+/// What SQLite makes of a generated function's statement in one schema.
 struct DeployedStatement {
-    let name: String
-    let results: [QueryFunction.Column]
-    private let pieces: [QueryFunction.Piece]
-    private let optionalValues: [Bool]
-
-    init(_ function: QueryFunction) {
-        (self.name, self.results, self.pieces) = (function.name, function.columns, function.pieces)
-        self.optionalValues = (Array(function.parameters.indices) + function.otherForms.map(\.parameter)).map {
-            function.parameters[$0].type.acceptsNull
-        }
-    }
-
-    /// What SQLite makes of the statement in one schema.
-    struct Meaning {
-        var statement: DeployedStatement
-        /// The columns to which the names refer.
-        var reads: [Access]
-        /// The changes, with those of triggers and foreign keys.
-        var writes: [Access]
-        /// The SQL of each ``Access/context``, and of each view that it names.
-        var texts: [String: SQLText]
-        /// The views that it may use, also through other views and triggers.
-        var views: Set<String>
-        /// The data flow, or `nil` if the analysis does not support the statement.
-        var flow: DataFlow?
-
-        func inserts(into table: String) -> Bool { self.writes.contains { $0.kind == .insert && $0.table == table } }
-        func deletes(from table: String) -> Bool { self.writes.contains { $0.kind == .delete && $0.table == table } }
-
-        func updates(_ columns: [String], of table: String) -> Bool {
-            self.writes.contains { $0.table == table && columns.contains($0.column) }
-        }
-
-        func stores(_ columns: [String], of table: String) -> Bool {
-            self.inserts(into: table) || self.updates(columns, of: table)
-        }
-
-        func uses(_ column: String, of table: String) -> Bool {
-            self.stores([column], of: table) || self.reads.contains { $0.table == table && $0.column == column }
-        }
-    }
+    let function: QueryFunction
+    let sql: String
+    /// These include the accesses of triggers and foreign keys.
+    private var accesses: [Access]
+    /// The data flow, or `nil` if the analysis does not support the statement.
+    let flow: DataFlow?
 
     /// - Throws: The error with which the function would fail.
-    func meaning(in version: SchemaVersion) throws(SQLError) -> Meaning {
-        let sent: SQLText = SQLText(RewriteCheck.sent(self.pieces)?.numbered() ?? "")
-        let sql: String = sent.text(0..<sent.count)
-        // SQLite reports each column of this `*`, but reads none. A compound query needs them.
-        let named: String = sent.text { sent.isSymbol($0, "*") && sent.isWord($0 - 3, "EXISTS") ? " 1 " : nil }
-        let (database, plain): (Database, Catalog) = (version.database, version.plain)
-        try database.run("PRAGMA foreign_keys = ON")
-        var writes: [Access] = try database.accesses(of: sql).filter { $0.kind != .read }
+    init(_ function: QueryFunction, in version: SchemaVersion) throws(SQLError) {
+        (self.function, self.sql) = (function, RewriteCheck.sent(function.pieces)?.numbered() ?? "")
+        self.accesses = try version.database.accesses(of: self.sql)
+        let values: [Relation.Field] =
+            (function.parameters + function.otherForms.map { function.parameters[$0.parameter] })
+            .map { Relation.Field(classes: $0.type.acceptsNull ? .any : .any.notNull) }
+        self.flow = version.plain.database.analysisWithoutChecks(of: self.sql, version.schema)?.flow(parameters: values)
         // An UPDATE also computes the generated columns again.
-        for column in version.schema.columns where column.isGenerated {
-            guard var write = writes.first(where: { $0.kind == .update && $0.table == column.table.lowercased() })
-            else { continue }
-            write.column = column.name.lowercased()
-            writes.append(write)
+        for column in version.schema.columns where column.isGenerated && self.has(.update, column.table.lowercased()) {
+            self.accesses.append(
+                Access(kind: .update, table: column.table.lowercased(), name: column.name.lowercased()))
         }
-        try database.run("PRAGMA foreign_keys = OFF")
-        let reads: [Access] = try database.accesses(of: (try? database.prepare(named)) == nil ? sql : named).filter {
-            $0.kind == .read && !$0.column.isEmpty
+    }
+
+    var name: String { self.function.name }
+
+    /// Whether a result can contain the values of any column, as with `DqliteChildren`.
+    var returnsJSON: Bool {
+        let builders: [String] = ["json_object", "json_array", "json_group_array", "json_group_object"]
+        return !self.function.columns.isEmpty && self.has(.call, "", builders)
+    }
+
+    /// Returns `true` if the statement accesses a table in some way: in one of some columns, or anywhere.
+    func has(_ kind: Access.Kind, _ table: String, _ columns: [String]? = nil) -> Bool {
+        self.accesses.contains { $0.kind == kind && $0.table == table && columns?.contains($0.name) != false }
+    }
+
+    func stores(_ columns: [String]?, of table: String) -> Bool {
+        self.has(.insert, table) || self.has(.update, table, columns)
+    }
+
+    func uses(_ column: Schema.Column) -> Bool {
+        let (table, names): (String, [String]) = (column.table.lowercased(), [column.name.lowercased()])
+        return self.stores(names, of: table) || self.has(.read, table, names)
+    }
+
+    /// Returns `true` if the trigger that ``SchemaVersion`` adds for deletions runs without a DELETE.
+    func replaces(in table: String) -> Bool {
+        self.accesses.prefix { $0.kind != .delete || $0.table != table }.contains {
+            $0.context == "dqlite deletes " + table
         }
-        // A statement that only counts the rows of a NATURAL join has no access.
-        var texts: [String: SQLText] = ["": sent]
-        for context in Set((reads + writes).map(\.context)) {
-            texts[context] = database.definition(named: context) ?? sent
-        }
-        // Nor has a view that reads no column. A column with the name of a view at worst causes a needless finding.
-        var views: Set<String> = []
-        var words: [String] = texts.values.flatMap(\.words) + reads.map(\.table) + texts.keys
-        while let word = words.popLast() {
-            guard let view = version.views[word], views.insert(word).inserted else { continue }
-            // A trigger can have the same name.
-            if texts[word] == nil { texts[word] = view }
-            words += view.words
-        }
-        let values: [Relation.Field] = self.optionalValues.map { Relation.Field(classes: $0 ? .any : .any.notNull) }
-        return Meaning(
-            statement: self, reads: reads, writes: writes, texts: texts, views: views,
-            flow: plain.database.analysisWithoutChecks(of: sql, plain.schema)?.flow(parameters: values))
     }
 }
 

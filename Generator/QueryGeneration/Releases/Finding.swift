@@ -2,25 +2,29 @@
 struct Finding {
     /// The raw value is the name in a line `accept:`.
     enum Kind: String {
-        case edited, removed, order
+        case edited, removed, order, quoted, children
         case fails, meaning, view, null, `enum`, type
         case required, unique, check, reference, lost, replace, copy
     }
 
     var kind: Kind
     /// The statement, view, column, or constraint, or an empty string for a whole migration.
-    var subject: String = ""
+    var subject: String
     var problem: String
     /// The names of the deployed statements that it affects.
-    var statements: [String] = []
-    /// The new words of a view, which tell one change of it from the next.
-    var definition: [String] = []
+    var statements: [String]
+
+    init(_ kind: Kind, _ subject: String, _ problem: String, _ statements: [String] = []) {
+        (self.kind, self.subject, self.problem, self.statements) = (kind, subject, problem, statements)
+    }
 
     /// The safe order of releases.
     var advice: String {
         switch self.kind {
         case .edited, .removed: "restore it, and put the change into a new migration"
         case .order: "give it a number after those of the deployed migrations"
+        case .quoted: "correct the name, or write a string in single quotes"
+        case .children: "add the key to json_object"
         case .fails:
             "first deploy a release whose statements work on both schemas, with \"ignored: TABLE.COLUMN\" for a "
                 + "column that goes, and then this change"

@@ -22,7 +22,10 @@ struct ReleaseCheck {
         do throws(SQLError) { try self.run(Configuration(deployed.configuration, &ignored)) } catch {
             self.log.error(self.place.file, 0, "this fails on the deployed schema: \(error.message)")
         }
-        for line in self.settings.accepted where !self.keys.contains(where: { Self.accepts(line, $0) }) {
+        // Such a line also silences the build's warning about a deployed migration.
+        let keys: [String] =
+            self.keys + release.migrations.filter { !$0.quotedStrings.isEmpty }.map { $0.name + " quoted" }
+        for line in self.settings.accepted where !keys.contains(where: { Self.accepts(line, $0) }) {
             self.log.warning(file, line.offset, "this line accepts no finding; remove it if its release is deployed")
         }
     }
@@ -31,75 +34,60 @@ struct ReleaseCheck {
         var database: Database = try Self.applying(self.deployed.migrations, to: Database(), oldSettings)
         let old: SchemaVersion = try SchemaVersion(database, oldSettings)
         // No migration can harm a statement that already fails, as with a broken foreign key.
-        let meanings: [DeployedStatement.Meaning] = self.deployed.statements.compactMap { try? $0.meaning(in: old) }
-        func users(of column: Schema.Column) -> [String] {
-            meanings.filter { $0.uses(column.name.lowercased(), of: column.table.lowercased()) }.map(\.statement.name)
+        let statements: [DeployedStatement] = self.deployed.statements.compactMap {
+            try? DeployedStatement($0, in: old)
         }
-        func compare() throws(SQLError) -> SchemaVersion {
-            let new: SchemaVersion = try SchemaVersion(database, self.settings)
-            for finding in try SchemaComparison(meanings, self.deployed.columns, from: old, to: new).findings {
+        func users(of column: Schema.Column) -> [String] { statements.filter { $0.uses(column) }.map(\.name) }
+        var previous: SchemaVersion = old
+        func compare() throws(SQLError) {
+            let new = try SchemaVersion(database, self.settings)
+            let comparison = try SchemaComparison(statements, self.deployed.columns, from: old, to: new)
+            // Programs are compared with those of the step before, so that an accepted finding hides no later one.
+            let programs = ProgramComparison(
+                old: previous, new: new, settings: self.settings, statements: comparison.statements)
+            for finding in try programs.findings() { self.report(finding) }
+            for finding in comparison.findings where self.seen.insert([finding.subject, finding.problem]).inserted {
                 self.report(finding)
             }
-            return new
+            previous = new
         }
         // The new settings alone can remove a function, or change a stored form.
-        var previous: SchemaVersion = try compare()
+        try compare()
         for column in self.deployed.columns {
             guard let new = self.release.columns.first(where: { $0.name == column.name && $0.table == column.table }),
                 new.type.name == column.type.name, new.type.form ?? .standard != column.type.form ?? .standard
             else { continue }
             self.report(
-                Finding(
-                    kind: .type, subject: column.fullName, problem: "\(column.fullName) gets another stored form",
-                    statements: users(of: column)))
+                Finding(.type, column.fullName, "\(column.fullName) gets another stored form", users(of: column)))
+        }
+        let known: [[String]] = self.deployed.incompleteChildren.map { [$0.statement, $0.column] }
+        for new in self.release.incompleteChildren where !known.contains([new.statement, new.column]) {
+            self.report(Finding(.children, "\(new.statement).\(new.column)", new.problem))
         }
         let pending: [Migration] = self.release.migrations.filter { new in
             !self.deployed.migrations.contains { $0.name == new.name && Self.isUnchanged($0, new) }
         }
-        guard self.compareHistories() else {
-            // No database can take these steps, so compare only their result.
-            if let last = pending.last { self.place = (last.name, last.source) }
-            database = try Self.applying(self.release.migrations, to: Database(), self.settings)
-            _ = try compare()
-            return
-        }
-        for (index, migration) in pending.enumerated() {
+        let hasSteps: Bool = self.compareHistories()
+        for migration in pending {
             self.place = (migration.name, migration.source)
+            if let mistake = migration.quotedStrings.first { self.report(Finding(.quoted, "", mistake.message)) }
+            guard hasSteps else { continue }
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)
-            var obstacle: String?
             do throws(SQLError) {
                 for (column, problem) in try previous.miscopiedColumns(migration.sql, self.settings)
                 where old.schema.table(column.table) != nil {
-                    guard let problem else {
-                        obstacle = "it does not copy the row of \(column.table)"
-                        continue
-                    }
-                    self.report(
-                        Finding(kind: .copy, subject: column.fullName, problem: problem, statements: users(of: column)))
+                    self.report(Finding(.copy, column.fullName, problem, users(of: column)))
                 }
             } catch {
-                obstacle = error.message
+                self.report(Finding(.copy, "", "cannot try this with sample rows: " + error.message))
             }
-            if let obstacle {
-                self.log.warning(migration.source, 0, "cannot check this migration with sample rows: " + obstacle)
-            }
-            let next: SchemaVersion = try compare()
-            if index > 0 { try self.compareNames(from: previous, to: next) }
-            previous = next
+            try compare()
         }
-    }
-
-    /// Finds the names whose meaning one migration changes. A comparison with the deployed schema misses those in a
-    /// new view, and those behind the finding of an earlier migration.
-    private mutating func compareNames(from previous: SchemaVersion, to next: SchemaVersion) throws(SQLError) {
-        let meanings: [DeployedStatement.Meaning] = self.deployed.statements.compactMap {
-            try? $0.meaning(in: previous)
-        }
-        for finding in try SchemaComparison(meanings, [], from: previous, to: next).findings
-        where finding.kind == .meaning {
-            self.report(finding)
-        }
+        if hasSteps { return }
+        // No database can take these steps, so compare only their result.
+        database = try Self.applying(self.release.migrations, to: Database(), self.settings)
+        try compare()
     }
 
     private static func applying(_ migrations: [Migration], to database: Database, _ settings: Configuration)
@@ -108,7 +96,7 @@ struct ReleaseCheck {
         var database: Database = database
         for migration in migrations {
             database = try .session(on: database, settings)
-            try database.replay(migration.sql, changingRows: false)
+            try database.replay(migration.sql, skipping: MigrationRunner.rowKeywords)
         }
         return database
     }
@@ -117,24 +105,21 @@ struct ReleaseCheck {
     private mutating func compareHistories() -> Bool {
         let count: Int = self.keys.count
         let new: [Migration] = self.release.migrations
-        var rest: [Migration] = []
-        for old in self.deployed.migrations where old.schedule != .whenChanged {
-            if new.contains(where: { $0.name == old.name }) {
-                rest.append(old)
-            } else {
-                self.place.name = old.name
-                self.report(Finding(kind: .removed, problem: "the deployed migration \(old.name) is missing"))
-            }
+        var rest: [Migration] = self.deployed.migrations.filter { $0.schedule != .whenChanged }
+        for name in rest.map(\.name) where !new.map(\.name).contains(name) {
+            rest.removeAll { $0.name == name }
+            self.place.name = name
+            self.report(Finding(.removed, "", "the deployed migration \(name) is missing"))
         }
         for migration in new where migration.schedule != .whenChanged {
             guard let next = rest.first else { break }
             let old: Migration? = rest.firstIndex { $0.name == migration.name }.map { rest.remove(at: $0) }
             if let old, !Self.isUnchanged(old, migration) {
                 self.place = (migration.name, migration.source)
-                self.report(Finding(kind: .edited, problem: "the deployed migration \(old.name) has changed"))
+                self.report(Finding(.edited, "", "the deployed migration \(old.name) has changed"))
             } else if next.name != migration.name, old != nil || migration.schedule != .whenMissing {
                 self.place = (migration.name, migration.source)
-                self.report(Finding(kind: .order, problem: "\(migration.name) comes before the deployed \(next.name)"))
+                self.report(Finding(.order, "", "\(migration.name) comes before the deployed \(next.name)"))
             }
         }
         return self.keys.count == count
@@ -149,8 +134,6 @@ struct ReleaseCheck {
     }
 
     private mutating func report(_ finding: Finding) {
-        let identity: [String] = [finding.kind.rawValue, finding.subject, finding.problem] + finding.definition
-        guard self.seen.insert(identity).inserted else { return }
         let key: String = [self.place.name, finding.kind.rawValue, finding.subject].filter { !$0.isEmpty }.joined(
             separator: " ")
         self.keys.append(key)
@@ -165,6 +148,8 @@ struct ReleaseCheck {
     }
 
     private static func accepts(_ line: SourceFile.Word, _ key: String) -> Bool {
-        line.text.lowercased().filter { !" \"".contains($0) } == key.lowercased().filter { !" \"".contains($0) }
+        let texts: [String] = [line.text, key].map { $0.lowercased().filter { !" \"".contains($0) } }
+        // A line with a table covers its columns.
+        return texts[0] == texts[1] || key.contains(" copy ") && texts[1].hasPrefix(texts[0] + ".")
     }
 }

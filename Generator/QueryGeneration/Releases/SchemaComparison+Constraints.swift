@@ -1,14 +1,19 @@
 /// The constraints that a deployed write can violate, or on which it can rely.
 extension SchemaComparison {
+    private typealias ForeignKey = SchemaVersion.ForeignKey
+
     mutating func compareConstraints() throws(SQLError) {
         for table in self.new.tables {
-            guard let before = self.old.schema.table(table.name) else { continue }
+            let name: String = table.name.lowercased()
+            try self.compareForeignKeys(self.old.foreignKeys(of: table), self.new.foreignKeys(of: table), of: name)
+            guard let before = self.old.schema.table(name) else { continue }
             self.compareColumns(of: table, before)
-            try self.compareKeys(of: table, before)
+            try self.compareKeys(self.old.keys(of: before), self.new.keys(of: table), of: name)
             self.compareChecks(of: table)
-            self.compareClauses(of: table.name.lowercased())
+            let (old, new) = (self.old.clauses(of: before), self.new.clauses(of: table))
+            guard old.conflicts != new.conflicts || old.deferred > new.deferred else { continue }
+            self.add(.lost, name, "\(name) has other ON CONFLICT or DEFERRED clauses") { $0.stores(nil, of: name) }
         }
-        self.compareForeignKeys()
     }
 
     /// Returns `true` for a new column that a deployed INSERT leaves NULL, or fills with a new rowid.
@@ -16,20 +21,12 @@ extension SchemaComparison {
         self.old.schema.column(table, column) == nil && self.new.schema.column(table, column)?.hasDefault == false
     }
 
-    /// Returns a test for the statements that replace whole rows of a table.
-    private func replacing(_ table: String) -> (Meaning) -> Bool {
-        let isDefault: Bool =
-            self.new.database.definition(named: table)?.words.contains(["conflict", "replace"]) == true
-        return { meaning in
-            meaning.writes.contains {
-                $0.kind == .insert && $0.table == table
-                    && (isDefault || meaning.texts[$0.context]?.words.contains(["replace", "into"]) == true)
-            }
-        }
+    private func isDropped(_ columns: [String], of table: String) -> Bool {
+        columns.contains { self.old.schema.column(table, $0) != nil && self.new.schema.column(table, $0) == nil }
     }
 
     private mutating func compareColumns(of table: Schema.Table, _ before: Schema.Table) {
-        let tableName: String = table.name.lowercased()
+        let owner: String = table.name.lowercased()
         for index in table.columns {
             let column: Schema.Column = self.new.schema.columns[index]
             let name: String = column.fullName
@@ -38,15 +35,15 @@ extension SchemaComparison {
                 let old: Schema.Column = self.old.schema.columns[position]
                 isStricter = !old.isNotNull || !column.hasDefault && (old.hasDefault || position == before.rowIDColumn)
                 if position == before.rowIDColumn, index != table.rowIDColumn, !column.isNotNull {
-                    self.add(.lost, name, "\(name) no longer gets a rowid") { $0.inserts(into: tableName) }
+                    self.add(.lost, name, "\(name) no longer gets a rowid") { $0.has(.insert, owner) }
                 }
             } else if !column.isGenerated {
-                self.add(.replace, name, "REPLACE resets \(name)", affecting: self.replacing(tableName))
+                self.add(.replace, name, "REPLACE resets \(name)") { $0.has(.insert, owner) && $0.replaces(in: owner) }
             }
             guard isStricter, column.isNotNull, index != table.rowIDColumn else { continue }
-            self.add(.required, name, "\(name) is NOT NULL, but can get no value") { meaning in
-                guard meaning.stores([column.name.lowercased()], of: tableName) else { return false }
-                guard let flow = meaning.flow else { return true }
+            self.add(.required, name, "\(name) is NOT NULL, but can get no value") { statement in
+                guard statement.stores([column.name.lowercased()], of: owner) else { return false }
+                guard let flow = statement.flow else { return true }
                 let tests: [Source] = flow.calculations.filter {
                     flow.instruction($0)?.opcode == .haltIfNull && flow.instruction($0)?.p4 == name
                 }
@@ -55,101 +52,83 @@ extension SchemaComparison {
         }
     }
 
-    private mutating func compareKeys(of table: Schema.Table, _ before: Schema.Table) throws(SQLError) {
-        let name: String = table.name.lowercased()
-        let (old, new): ([SchemaVersion.Key], [SchemaVersion.Key]) = (
-            try self.old.keys(of: before), try self.new.keys(of: table)
-        )
+    private mutating func compareKeys(_ old: [SchemaVersion.Key], _ new: [SchemaVersion.Key], of table: String) {
         for key in new where !old.contains(where: { $0.implies(key) }) {
-            let allowsInserts: Bool = key.collations.keys.contains { self.staysEmpty($0, of: name) }
+            let allowsInserts: Bool = key.collations.keys.contains { self.staysEmpty($0, of: table) }
             self.add(.unique, key.name, "\(key.name) now rejects duplicates") {
-                allowsInserts ? $0.updates(key.columns, of: name) : $0.stores(key.columns, of: name)
+                $0.has(.update, table, key.columns) || !allowsInserts && $0.has(.insert, table)
             }
         }
-        for key in old where !new.contains(where: { $0.implies(key) }) && !self.isDropped(key.columns, of: name) {
-            self.add(.lost, key.name, "\(key.name) is no longer unique") { meaning in
-                key.columns.contains { meaning.uses($0, of: name) }
+        for key in old where !new.contains(where: { $0.implies(key) }) && !self.isDropped(key.columns, of: table) {
+            self.add(.lost, key.name, "\(key.name) is no longer unique") {
+                $0.stores(key.columns, of: table) || $0.has(.read, table, key.columns)
             }
         }
-    }
-
-    /// Compares the parts of a table's definition that no PRAGMA shows.
-    private mutating func compareClauses(of table: String) {
-        let words: [[String]] = [self.old, self.new].map { $0.database.definition(named: table)?.words ?? [] }
-        let actions: [[String]] = words.map { list in
-            list.indices.dropFirst(2).filter { list[$0 - 2] == "on" && list[$0 - 1] == "conflict" }.map { list[$0] }
-        }
-        let deferred: [Int] = words.map { list in list.count { $0 == "deferred" } }
-        if actions[0] != actions[1] || deferred[0] > deferred[1] {
-            self.add(.lost, table, "\(table) has other ON CONFLICT or DEFERRED clauses") {
-                $0.stores(words[0], of: table)
-            }
-        }
-        let remaining: [String] = self.new.checks(of: table).flatMap(\.words)
-        for check in self.old.checks(of: table) {
-            let columns: [String] = Set(check.words).filter { self.old.schema.column(table, $0) != nil }.sorted()
-            guard !columns.allSatisfy({ remaining.contains($0) }), !self.isDropped(columns, of: table) else { continue }
-            let problem: String = "\(table) no longer requires \(check.text(0..<check.count))"
-            self.add(.lost, "\(table)(\(columns.joined(separator: ",")))", problem) { $0.stores(columns, of: table) }
-        }
-    }
-
-    private func isDropped(_ columns: [String], of table: String) -> Bool {
-        columns.contains { self.old.schema.column(table, $0) != nil && self.new.schema.column(table, $0) == nil }
     }
 
     /// Lets SQLite try each new CHECK with the values that a deployed statement can store. Those are known only
     /// for a new column, and for one with a list.
     private mutating func compareChecks(of table: Schema.Table) {
-        let known: [[String]] = self.old.checks(of: table.name).map(\.words)
-        for check in self.new.checks(of: table.name) where !known.contains(check.words) {
-            let words: [String] = check.words
+        let name: String = table.name.lowercased()
+        let (old, new): ([SQLText], [SQLText]) = (self.old.checks(of: table.name), self.new.checks(of: table.name))
+        for check in new where !old.map(\.words).contains(check.words) {
+            let (words, text): ([String], String) = (check.words, check.text(0..<check.count))
             let columns: [Schema.Column] = self.new.schema.columns[table.columns].filter {
                 words.contains($0.name.lowercased())
             }
             let sources: [String] = columns.filter { !$0.isGenerated }.compactMap { column -> String? in
                 var values: String? = "SELECT \(column.defaultValue ?? "NULL") AS value"
-                if let old = self.old.schema.column(table.name, column.name) { values = self.old.values(of: old) }
+                if let old = self.old.schema.column(name, column.name) { values = self.old.values(of: old) }
                 return values.map { ", (SELECT value AS \(ColumnExpansion.quoted(column.name)) FROM (\($0)))" }
             }
-            let text: String = check.text(0..<check.count)
-            let violation: String = "EXISTS (SELECT 1 FROM (SELECT 1)\(sources.joined()) WHERE NOT (\(text)))"
-            if sources.count == columns.count, self.new.database.literal(of: violation) == "0" { continue }
-            let subject: String = "\(table.name)(\(columns.map(\.name).joined(separator: ",")))"
+            let violation = "EXISTS (SELECT 1 FROM (SELECT 1)\(sources.joined()) WHERE NOT (\(text)))"
+            let holds: Bool = sources.count == columns.count && self.new.database.literal(of: violation) == "0"
+            // An UPDATE can meet any value that the new release has stored in a new column.
+            if holds, columns.allSatisfy({ self.old.schema.column(name, $0.name) != nil }) { continue }
+            let subject = "\(table.name)(\(columns.map(\.name).joined(separator: ",")))"
             self.add(.check, subject, "\(table.name) now requires \(text)") {
-                $0.stores(words, of: table.name.lowercased())
+                $0.has(.update, name, words) || !holds && $0.has(.insert, name)
             }
+        }
+        for check in old {
+            let columns: [String] = Set(check.words).filter { self.old.schema.column(name, $0) != nil }.sorted()
+            guard !columns.allSatisfy(new.flatMap(\.words).contains), !self.isDropped(columns, of: name) else {
+                continue
+            }
+            let problem = "\(name) no longer requires \(check.text(0..<check.count))"
+            self.add(.lost, "\(name)(\(columns.joined(separator: ",")))", problem) { $0.stores(columns, of: name) }
         }
     }
 
-    private mutating func compareForeignKeys() {
-        for key in self.old.foreignKeys
-        where !self.new.foreignKeys.contains(key) && !self.isDropped(key.columns, of: key.child) {
-            let other: SchemaVersion.ForeignKey? = self.new.foreignKeys.first {
-                $0.name == key.name && $0.parent == key.parent
-            }
-            let replaces: (Meaning) -> Bool = self.replacing(key.parent)
-            self.add(.lost, key.name, "the foreign key \(key.name) \(other == nil ? "is gone" : "has another action")")
-            {
-                if other?.onDelete != key.onDelete, $0.deletes(from: key.parent) || replaces($0) { return true }
-                if other?.onUpdate != key.onUpdate, $0.updates(key.parentColumns, of: key.parent) { return true }
-                return other?.parentColumns != key.parentColumns && $0.stores(key.columns, of: key.child)
+    private mutating func compareForeignKeys(_ old: [ForeignKey], _ new: [ForeignKey], of child: String) {
+        for key in old where !new.contains(key) {
+            // A key may go with its column, unless it has deleted rows.
+            if self.isDropped(key.columns, of: child), key.onDelete != "cascade" { continue }
+            let name = "\(child)(\(key.columns.joined(separator: ",")))"
+            let other: ForeignKey? = new.first { $0.columns == key.columns && $0.parent == key.parent }
+            self.add(.lost, name, "the foreign key \(name) \(other == nil ? "is gone" : "has another action")") {
+                other?.onDelete != key.onDelete && ($0.has(.delete, key.parent) || $0.replaces(in: key.parent))
+                    || other?.onUpdate != key.onUpdate && $0.has(.update, key.parent, key.parentColumns)
+                    || other?.parentColumns != key.parentColumns && $0.stores(key.columns, of: child)
             }
         }
-        for key in self.new.foreignKeys
-        where !self.old.foreignKeys.contains(where: { $0.name == key.name && $0.parent == key.parent }) {
+        for key in new where !old.contains(where: { $0.columns == key.columns && $0.parent == key.parent }) {
+            let name = "\(child)(\(key.columns.joined(separator: ",")))"
             let hasValues: Bool =
-                self.old.schema.table(key.child) != nil && !key.columns.contains { self.staysEmpty($0, of: key.child) }
-            let needsValue: Bool = key.columns.contains { self.new.schema.column(key.child, $0)?.isNotNull == true }
-            let blocks: Bool = key.onDelete == "restrict" || key.onDelete != "cascade" && needsValue
-            self.add(.reference, key.name, "\(key.name) must now refer to a row of \(key.parent)") {
-                if hasValues || blocks, $0.deletes(from: key.parent) { return true }
-                if key.onUpdate == "restrict", $0.updates(key.parentColumns, of: key.parent) { return true }
-                return hasValues && $0.stores(key.columns, of: key.child)
+                self.old.schema.table(child) != nil && !key.columns.contains { self.staysEmpty($0, of: child) }
+            // The action SET NULL is an update too, which is harmless in a new column.
+            let known: [String] = key.columns.filter { self.old.schema.column(child, $0) != nil }
+            let checked: [String] = self.new.checks(of: child).flatMap(\.words)
+            let needsValue: Bool = key.columns.contains {
+                checked.contains($0) || self.new.schema.column(child, $0)?.isNotNull == true
             }
-            self.add(
-                .replace, key.name, "REPLACE deletes rows to which \(key.name) refers",
-                affecting: self.replacing(key.parent))
+            let blocks: Bool = key.onDelete != "cascade" && (key.onDelete != "set null" || needsValue)
+            self.add(.reference, name, "\(name) must now refer to a row of \(key.parent)") {
+                (hasValues || blocks) && $0.has(.delete, key.parent)
+                    || key.onUpdate != "cascade" && $0.has(.update, key.parent, key.parentColumns)
+                    || hasValues && $0.has(.insert, child) || $0.has(.update, child, known)
+            }
+            self.add(.replace, name, "REPLACE deletes rows to which \(name) refers") { $0.replaces(in: key.parent) }
         }
     }
 }

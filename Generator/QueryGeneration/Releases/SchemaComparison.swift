@@ -1,155 +1,83 @@
 /// Finds what a schema changes for the statements of the deployed release.
 struct SchemaComparison {
-    typealias Meaning = DeployedStatement.Meaning
-
     let old: SchemaVersion
     let new: SchemaVersion
-    /// The statements that SQLite still accepts, in the new schema.
-    private var meanings: [Meaning] = []
+    /// The statements that still work, in the new schema.
+    private(set) var statements: [DeployedStatement] = []
     private(set) var findings: [Finding] = []
 
     /// - Parameter columns: The deployed columns, with their Swift types.
-    init(_ deployed: [Meaning], _ columns: [Schema.Column], from old: SchemaVersion, to new: SchemaVersion)
+    init(_ deployed: [DeployedStatement], _ columns: [Schema.Column], from old: SchemaVersion, to new: SchemaVersion)
         throws(SQLError)
     {
         (self.old, self.new) = (old, new)
+        // A virtual table looks for its content only when it is read.
+        let scans: [(table: String, sql: String)] = old.schema.tables.filter(\.isVirtual)
+            .map { ($0.name.lowercased(), "SELECT * FROM \(Schema.quoted($0.name)) LIMIT 1") }
+            .filter { (try? old.database.run($0.sql)) != nil }
+        var nulls: [String: Set<String>] = [:]
         for before in deployed {
-            let name: String = before.statement.name
+            let name: String = before.name
             do throws(SQLError) {
-                let after: Meaning = try before.statement.meaning(in: new)
-                self.meanings.append(after)
-                if let problem = self.otherMeaning(before, after) {
-                    self.findings.append(Finding(kind: .meaning, subject: name, problem: problem, statements: [name]))
-                }
-                self.compareResults(before, after)
+                let after = try DeployedStatement(before.function, in: new)
+                for scan in scans where after.has(.read, scan.table) { try new.database.run(scan.sql) }
+                self.statements.append(after)
+                for result in self.newNulls(before, after) { nulls[result, default: []].insert(name) }
             } catch {
-                self.findings.append(Finding(kind: .fails, subject: name, problem: error.message, statements: [name]))
+                self.findings.append(Finding(.fails, name, error.message, [name]))
             }
         }
-        self.compareViews(of: deployed)
+        for (name, users) in nulls.sorted(by: { $0.key < $1.key }) {
+            self.findings.append(
+                Finding(.null, name, "\(name) can now be NULL, which cannot be decoded", users.sorted()))
+        }
         for column in columns { self.compareType(of: column) }
         try self.compareConstraints()
     }
 
     /// Adds a finding if it affects a statement.
     mutating func add(
-        _ kind: Finding.Kind, _ subject: String, _ problem: String, affecting isAffected: (Meaning) -> Bool
+        _ kind: Finding.Kind, _ subject: String, _ problem: String, if affects: (DeployedStatement) -> Bool
     ) {
-        let names: [String] = self.meanings.filter(isAffected).map(\.statement.name)
-        guard !names.isEmpty else { return }
-        if let index = self.findings.firstIndex(where: {
-            $0.kind == kind && $0.subject == subject && $0.problem == problem
-        }) {
-            let known: [String] = self.findings[index].statements
-            self.findings[index].statements += names.filter { !known.contains($0) }
-        } else {
-            self.findings.append(Finding(kind: kind, subject: subject, problem: problem, statements: names))
-        }
+        let names: [String] = self.statements.filter(affects).map(\.name)
+        if !names.isEmpty { self.findings.append(Finding(kind, subject, problem, names)) }
     }
 
-    private func otherMeaning(_ before: Meaning, _ after: Meaning) -> String? {
-        for (context, sql) in after.texts.sorted(by: { $0.key < $1.key }) {
-            let words: [String] = sql.words
-            let isChanged: Bool =
-                !context.isEmpty
-                && self.old.database.definition(named: context)?.words
-                    != self.new.database.definition(named: context)?.words
-            // The authorizer does not report the columns of these joins.
-            if words.contains("natural") || words.contains("using"),
-                let column = self.column(comparedBy: after, in: self.new, missingFrom: self.old)
-                    ?? self.column(comparedBy: before, in: self.old, missingFrom: self.new)
-            {
-                return "\(column.fullName) changes which columns a join compares"
-            }
-            // A common table can be part of any of the texts.
-            let texts: [SQLText] = context.isEmpty || sql.isWord(0, "CREATE") ? [sql] : Array(after.texts.values)
-            guard !isChanged, before.texts[context] != nil else { continue }
-            for (own, other, verb) in [(after, before, "now"), (before, after, "no longer")] {
-                for read in own.reads where read.context == context && !other.reads.contains(read) {
-                    // A `*` in a view or a trigger follows its table. Beside one, only a bare name counts.
-                    let isNamed: Bool = texts.contains { text in
-                        let words: [String] = text.words
-                        let hasStar: Bool = zip(words, words.dropFirst()).contains { $0 != "(" && $1 == "*" }
-                        return words.enumerated().contains {
-                            $1 == read.column && !(hasStar && text.isSymbol($0 - 1, "."))
-                        }
-                    }
-                    guard isNamed else { continue }
-                    let place: String = context.isEmpty ? "" : " in " + context
-                    return "the name \(read.column)\(place) \(verb) means \(read.table).\(read.column)"
-                }
-            }
-        }
-        return nil
-    }
-
-    /// Reports each view that has another text, that replaces a table, or that a table replaces.
-    ///
-    /// Even a new column can change the rows, as with DISTINCT, an aggregate, or an alias that hides a name.
-    private mutating func compareViews(of deployed: [Meaning]) {
-        let meanings: [Meaning] = deployed + self.meanings
-        for view in Set(meanings.flatMap(\.views)).sorted() {
-            let words: [String]? = self.new.views[view]?.words
-            guard words != self.old.views[view]?.words,
-                [self.old, self.new].allSatisfy({ $0.database.definition(named: view) != nil })
-            else { continue }
-            let users: Set<String> = Set(meanings.filter { $0.views.contains(view) }.map(\.statement.name))
-            self.findings.append(
-                Finding(
-                    kind: .view, subject: view, problem: "the view \(view) changes, so it can have other rows",
-                    statements: users.sorted(), definition: words ?? []))
-        }
-    }
-
-    private func column(comparedBy meaning: Meaning, in own: SchemaVersion, missingFrom other: SchemaVersion) -> Schema
-        .Column?
-    {
-        guard let flow = meaning.flow else { return nil }
-        let sources: [Source] = flow.comparisons.flatMap(\.sides).flatMap(\.sortedSources) + flow.rowIDKeys.sorted()
-        return sources.compactMap(\.column).map { own.schema.columns[$0] }.first {
-            other.schema.column($0.table, $0.name) == nil
-        }
-    }
-
-    private mutating func compareResults(_ before: Meaning, _ after: Meaning) {
-        guard let old = before.flow else { return }
-        for (index, (result, value)) in zip(before.statement.results, old.results).enumerated()
+    /// Returns the names of the columns and results from which a statement can now get NULL.
+    private func newNulls(_ before: DeployedStatement, _ after: DeployedStatement) -> [String] {
+        var names: [String] = (after.returnsJSON ? self.old.schema.columns : [])
+            .filter { $0.isNotNull && after.uses($0) && self.new.schema.column($0.table, $0.name)?.isNotNull == false }
+            .map(\.fullName)
+        for (index, (result, value)) in zip(before.function.columns, before.flow?.results ?? []).enumerated()
         where !result.type.acceptsNull && !value.classes.canBeNull
             && after.flow?.results.dropFirst(index).first?.classes.canBeNull ?? (after.flow == nil)
         {
             let column: Schema.Column? = value.sortedSources.first?.column.map { self.old.schema.columns[$0] }
-            let name: String = column?.fullName ?? "\(before.statement.name).\(result.name)"
-            self.add(.null, name, "\(name) can now be NULL, which cannot be decoded") {
-                $0.statement.name == before.statement.name
-            }
+            names.append(column?.fullName ?? "\(before.name).\(result.name)")
         }
+        return names
     }
 
     private mutating func compareType(of old: Schema.Column) {
         guard let new = self.new.schema.column(old.table, old.name), !old.collation.isEmpty, !new.collation.isEmpty
         else { return }
-        let (table, name, database): (String, String, Database) = (
-            old.table.lowercased(), old.name.lowercased(), self.new.database
-        )
-        let types: [String] = [old, new].map {
-            let storage: String = database.literal(of: "typeof(CAST('1' AS \($0.declaredType)))") ?? "'blob'"
-            return "\(storage.dropFirst().dropLast()) COLLATE \($0.collation)".uppercased()
+        let types: [String] = [old, new].map { "\($0.declaredType) COLLATE \($0.collation)" }
+        let affinities: [String] = [old, new].map {
+            self.new.database.literal(of: "typeof(CAST('1' AS \($0.declaredType)))") ?? "'blob'"
         }
-        if types[0] != types[1] {
-            self.add(.type, old.fullName, "\(old.fullName) changes from \(types[0]) to \(types[1])") {
-                $0.uses(name, of: table)
-            }
+        let classes: [StorageClasses] = [old, new].map { TypeMap().type(declared: $0.declaredType).classes }
+        if affinities[0] != affinities[1] || old.collation.lowercased() != new.collation.lowercased()
+            || !classes[1].isSubset(of: classes[0])
+        {
+            self.add(.type, old.fullName, "\(old.fullName) changes from \(types[0]) to \(types[1])") { $0.uses(old) }
         }
         guard let cases = old.enumValues,
-            self.old.checks(of: table).map(\.words) != self.new.checks(of: table).map(\.words)
+            self.old.checks(of: old.table).map(\.words) != self.new.checks(of: old.table).map(\.words)
         else { return }
-        var added: String? = "any value"
-        if let values = self.new.values(of: new) {
-            added = database.literal(of: "(\(values) WHERE value NOT IN (\(cases)))")
-        }
-        guard let added else { return }
+        let query: String = self.new.values(of: new).map { "(\($0) WHERE value NOT IN (\(cases)))" } ?? "'anything'"
+        guard let added = self.new.database.literal(of: query) else { return }
         self.add(.enum, old.fullName, "\(old.fullName) can now be \(added), which \(old.type.name) cannot decode") {
-            $0.uses(name, of: table) && $0.statement.results.contains { $0.type.name == old.type.name }
+            $0.uses(old) && ($0.returnsJSON || $0.function.columns.contains { $0.type.name == old.type.name })
         }
     }
 }

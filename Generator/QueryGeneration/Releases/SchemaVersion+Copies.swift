@@ -1,47 +1,47 @@
+internal import CDqliteSQLite
+
 extension SchemaVersion {
-    /// Runs a migration on one row for each table, and returns the columns whose values it loses or mixes up. The
-    /// problem is `nil` if the migration has filtered the row out.
-    func miscopiedColumns(_ migration: String, _ settings: Configuration) throws(SQLError) -> [(
-        column: Schema.Column, problem: String?
-    )] {
+    /// Returns the columns whose values a migration loses or mixes up, with the problem. A column is copied if another
+    /// value in a sample row changes its result.
+    func miscopiedColumns(_ migration: String, _ settings: Configuration) throws(SQLError) -> [(Schema.Column, String)]
+    {
         // Without these words, all columns stay in place.
         let words: [String] = SQLText(migration).words
         guard words.contains(where: ["drop", "rename"].contains) else { return [] }
-        let database: Database = try .session(on: self.database, settings)
-        database.disableTriggers()
-        try database.run("PRAGMA ignore_check_constraints = ON")
-        // Each column gets this number plus its index.
-        let base: Int = 1_234_000
+        let tables: [Schema.Table] = self.tables.filter { words.contains($0.name.lowercased()) }
         let columns: [Schema.Column] = self.schema.columns
-        var filled: [Int] = []
-        for table in self.tables where words.contains(table.name.lowercased()) {
-            let indexes: [Int] = table.columns.filter { !columns[$0].isGenerated }
-            let values: [String] = indexes.map {
-                columns[$0].type.classes == .blob ? "CAST(\(base + $0) AS BLOB)" : "\(base + $0)"
+        // The sample value of each column is this number plus its index.
+        let base: Int = 1_234_000
+        func migrated(changing changed: Int? = nil, skipping: [StaticString] = []) throws(SQLError) -> Database {
+            let database: Database = try .session(on: self.database, settings)
+            _ = dqlite_sqlite3_set(database.connection, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
+            try database.run("PRAGMA ignore_check_constraints = ON")
+            for table in tables {
+                let values: [String] = table.columns.filter { !columns[$0].isGenerated }.map {
+                    let number: Int = $0 == changed ? 2_460_000 : base + $0
+                    return columns[$0].type.classes == .blob ? "CAST(\(number) AS BLOB)" : "\(number)"
+                }
+                try database.run("INSERT INTO \(Schema.quoted(table.name)) VALUES (\(values.joined(separator: ", ")))")
             }
-            try database.run("INSERT INTO \(Schema.quoted(table.name)) VALUES (\(values.joined(separator: ", ")))")
-            filled += indexes
+            try database.replay(migration, skipping: skipping)
+            return database
         }
-        let accesses: [Access] = try database.replay(migration, changingRows: true)
-        return filled.compactMap { index -> (column: Schema.Column, problem: String?)? in
+        let result: Database = try migrated()
+        // An UPDATE or a DELETE can discard values on purpose, but does not excuse a copy that omits them.
+        let copied: Database = (try? migrated(skipping: ["UPDATE", "DELETE"])) ?? result
+        return tables.flatMap(\.columns).filter { !columns[$0].isGenerated }.compactMap { index in
             let column: Schema.Column = columns[index]
-            let (table, name): (String, String) = (column.table.lowercased(), column.name.lowercased())
-            var found: [Int] = []
-            let query: String = "SELECT \(ColumnExpansion.quoted(column.name)) FROM \(Schema.quoted(column.table))"
-            guard (try? database.rows(query) { found.append($0.integer(0) &- base) }) != nil, !found.contains(index),
-                !accesses.contains(where: {
-                    $0.table == table && ($0.kind == .update ? $0.column == name : $0.kind == .delete && found.isEmpty)
-                })
+            // This fails for a column that is gone, and is empty without rows.
+            let list = "group_concat(quote(CAST(\(column.name.enclosed(in: "`")) AS TEXT)))"
+            let query = "(SELECT ifnull(\(list), '') FROM \(Schema.quoted(column.table)))"
+            guard let values = result.literal(of: query), copied.literal(of: query)?.contains("\(base + index)") != true
             else { return nil }
-            if let other = found.first(where: { columns.indices.contains($0) && columns[$0].table == column.table }) {
-                return (column, "\(column.fullName) gets the values of \(columns[other].name)")
-            }
-            // A migration that reads the column converts it on purpose. It can have renamed the table before.
-            let isRead: Bool = accesses.contains {
-                $0.column == name && ($0.table == table || self.schema.table($0.table) == nil)
-            }
-            if isRead, found.isEmpty { return (column, nil) }
-            return isRead ? nil : (column, "the values of \(column.fullName) are not copied")
+            // The last run rules out a default with a random number or the time.
+            let runs: [String] = [index, nil].map { (try? migrated(changing: $0))?.literal(of: query) ?? "''" }
+            if runs[0] != "''", runs[0] != values, runs[1] == values { return nil }
+            let source: Int? = columns.indices.first { values.contains("\(base + $0)") }
+            if let source { return (column, "\(column.fullName) gets the values of \(columns[source].fullName)") }
+            return (column, "the sample \(values == "''" ? "row with" : "value of") \(column.fullName) is not copied")
         }
     }
 }

@@ -2,11 +2,11 @@
 struct SchemaVersion {
     /// A primary key, a UNIQUE constraint, or a unique index.
     struct Key {
+        var name: String
         /// The columns that are part of the key, with their collations.
         var collations: [String: String] = [:]
         /// The definition of an index with an expression or a condition. It is empty for other keys.
         var words: [String] = []
-        var name: String = ""
 
         var columns: [String] { Array(self.collations.keys) + self.words }
 
@@ -18,65 +18,75 @@ struct SchemaVersion {
     }
 
     struct ForeignKey: Equatable {
-        var child: String
         var parent: String
         var onDelete: String
         var onUpdate: String
         var columns: [String] = []
         var parentColumns: [String] = []
-
-        var name: String { "\(self.child)(\(self.columns.joined(separator: ",")))" }
     }
 
     let database: Database
     /// A copy whose bytecode does not depend on ordinary indexes.
     let plain: Catalog
-    /// The definition of each view, by its name in lowercase.
-    let views: [String: SQLText]
-    private(set) var foreignKeys: [ForeignKey] = []
+    /// The SQL of the views and the virtual tables, by their names.
+    let views: [String: String]
+    let triggers: [String: String]
 
     var schema: Schema { self.plain.schema }
     var tables: [Schema.Table] { self.schema.tables.filter { !$0.isView && !$0.isVirtual && !$0.isInternal } }
 
     init(_ source: Database, _ settings: Configuration) throws(SQLError) {
         let database: Database = try .session(on: source, settings)
-        var views: [String: SQLText] = [:]
-        var quotedNames: [String] = []
-        try database.rows("SELECT name, sql, quote(name) FROM sqlite_schema WHERE type = 'view'") {
-            views[$0.text(0).lowercased()] = SQLText($0.text(1))
-            quotedNames.append($0.text(2))
-        }
+        var (views, triggers): ([String: String], [String: String]) = ([:], [:])
+        let query = "SELECT name, sql FROM sqlite_schema WHERE rootpage = 0 AND type"
+        try database.rows(query + " <> 'trigger'") { views[$0.text(0)] = $0.text(1) }
+        try database.rows(query + " = 'trigger'") { triggers[$0.text(0)] = $0.text(1) }
         // The columns of a broken view are unknown.
-        for name in quotedNames where (try? database.prepare("SELECT * FROM " + name)) == nil {
+        for name in views.keys.map(Schema.quoted) where (try? database.prepare("SELECT * FROM " + name)) == nil {
             try database.run("DROP VIEW " + name)
         }
-        (self.database, self.views) = (database, views)
+        (self.database, self.views, self.triggers) = (database, views, triggers)
         self.plain = try Catalog(database: database, schema: Schema(database, types: TypeMap()))
             .withoutIndexes(keepsUnique: true, settings)
-        var keys: [ForeignKey] = []
-        try database.rows(
-            """
-            SELECT t.name, k.`table`, on_delete, on_update, k.`from`,
-                ifnull(k.`to`, (SELECT name FROM pragma_table_info(k.`table`) WHERE pk = k.seq + 1)), k.seq
-            FROM sqlite_schema AS t, pragma_foreign_key_list(t.name) AS k
-            WHERE t.type = 'table' ORDER BY t.name, k.id, k.seq
-            """
-        ) { row in
-            let texts: [String] = (0..<6).map { row.text($0).lowercased() }
-            let actions: [String] = texts[2...3].map { $0 == "no action" ? "restrict" : $0 }
-            if row.integer(6) == 0 {
-                keys.append(ForeignKey(child: texts[0], parent: texts[1], onDelete: actions[0], onUpdate: actions[1]))
-            }
-            keys[keys.count - 1].columns.append(texts[4])
-            keys[keys.count - 1].parentColumns.append(texts[5])
+        // With these triggers, the authorizer also reports the rows that REPLACE deletes.
+        try database.replay("PRAGMA foreign_keys = ON; PRAGMA recursive_triggers = ON")
+        for name in self.tables.map(\.name) {
+            let trigger: String = Schema.quoted("dqlite deletes " + name)
+            try database.run("CREATE TEMP TRIGGER \(trigger) DELETE ON \(Schema.quoted(name)) BEGIN SELECT 1; END")
         }
-        self.foreignKeys = keys
+    }
+
+    func foreignKeys(of table: Schema.Table) throws(SQLError) -> [ForeignKey] {
+        var keys: [ForeignKey] = []
+        let target = "ifnull(`to`, (SELECT name FROM pragma_table_info(`table`) WHERE pk = seq + 1))"
+        let list = "pragma_foreign_key_list(\(Schema.quoted(table.name)))"
+        try self.database.rows("SELECT `table`, on_delete, on_update, `from`, \(target), seq FROM \(list)") { row in
+            let texts: [String] = (0..<5).map { row.text($0).lowercased() }
+            let actions: [String] = texts[1...2].map { $0 == "no action" ? "restrict" : $0 }
+            if row.integer(5) == 0 { keys.append(.init(parent: texts[0], onDelete: actions[0], onUpdate: actions[1])) }
+            keys[keys.count - 1].columns.append(texts[3])
+            keys[keys.count - 1].parentColumns.append(texts[4])
+        }
+        return keys
+    }
+
+    /// Returns the steps of an INSERT that come from ON CONFLICT clauses, and the number of its deferred checks.
+    func clauses(of table: Schema.Table) -> (conflicts: Set<[String]>, deferred: Int) {
+        let values: [String] = self.schema.columns[table.columns].filter { !$0.isGenerated }.map { _ in "?" }
+        let sql = " INTO \(Schema.quoted(table.name)) VALUES (\(values.joined(separator: ", ")))"
+        let programs: [[[String]]] = ["INSERT", "INSERT OR ABORT"].map { self.database.program(of: $0 + sql) ?? [] }
+        // P2 of a Halt is its action. REPLACE runs the trigger for deletions instead, and IGNORE only jumps.
+        let steps: [Set<[String]>] = programs.map { program in
+            let ends: [[String]] = program.filter { $0[0].hasPrefix("Halt") || $0[4].contains("dqlite deletes") }
+            return Set(ends.map { [$0[1], $0[2], $0[4]] })
+        }
+        return (steps[0].symmetricDifference(steps[1]), programs[1].count { $0.starts(with: ["FkCounter", "1", "1"]) })
     }
 
     func keys(of table: Schema.Table) throws(SQLError) -> [Key] {
         var keys: [Key] = []
         if let name = table.rowIDColumn.map({ self.schema.columns[$0].name }) {
-            keys.append(Key(collations: [name.lowercased(): "binary"], name: "\(table.name)(\(name))"))
+            keys.append(Key(name: "\(table.name)(\(name))", collations: [name.lowercased(): "binary"]))
         }
         for index in table.indexes where index.isUnique {
             var key: Key = Key(name: "\(table.name)(\(index.columns.compactMap { $0 }.joined(separator: ",")))")

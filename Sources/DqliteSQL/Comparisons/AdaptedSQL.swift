@@ -15,7 +15,7 @@ package struct SQLParameter {
     }
 
     /// The ways in which adapted SQL takes a value.
-    package enum Form: String {
+    package enum Form: String, Sendable {
         case stored
         /// As in JSON: a decimal is a number, a date is a number of milliseconds, and a UUID is in uppercase.
         case json
