@@ -149,6 +149,24 @@ final class JobProgressTests: Sendable {
         }
     }
 
+    /// The second job counts as progress only because another task changes the page of its row.
+    @Test(arguments: ["UPDATE job SET due = due - 1 WHERE id = 1", "INSERT INTO log VALUES (1)"])
+    func jobThatKeepsWritingWithoutFinishingSlowsDown(sql: String) async throws {
+        let work = self.work { database, _, _ in
+            self.noteTime()
+            try await database.execute(DqliteQuery(unsafeSQL: sql))
+            _ = try await Task.detached { try await database.execute("INSERT INTO job (due) VALUES (10)") }.value
+        }
+        try await self.with(work) { _, database in
+            try await self.insert(1, text: "", into: database)
+            try await eventually { self.noted.count > 24 }
+            let duration = self.noted[24] - self.noted[16]
+            #expect(duration >= .seconds(2))
+            // A recurring job with a period of a second must still catch up.
+            if isTimeSimulated { #expect(duration < .seconds(4)) }
+        }
+    }
+
     @Test func rowThatReturnsDuringItsJobRunsAgainAtOnce() async throws {
         let work = self.work { database, _, _ in
             try await database.execute("DELETE FROM job")

@@ -26,6 +26,8 @@ struct JobSchedule {
         var retry: Retry?
         /// The effect of the job that has returned since the last result, and a hash of its row.
         var finished: (effect: Effect, digest: Int)?
+        /// The number of consecutive jobs that have made progress without changing the selected values.
+        var repeats: Int = 0
 
         var isNew: Bool { self.retry == nil && self.finished == nil }
         /// Whether the query has to read past this row.
@@ -38,6 +40,8 @@ struct JobSchedule {
     static let guaranteedRows: Int = 1000
     /// The bytes that a row needs beside its values.
     private static let rowOverhead: Int = 256
+    /// The number of consecutive jobs after which a row that stays due no longer runs at once.
+    private static let longestStreak: Int = 16
     /// The shortest time between two searches for retries, so that many retries share one run of the query.
     static let retryDelay: TimeAmount = .milliseconds(250)
 
@@ -90,11 +94,17 @@ struct JobSchedule {
         for position in result.indices {
             guard let (effect, digest) = self.entries[position].finished else { continue }
             self.entries[position].finished = nil
+            let isSame: Bool = Self.digest(of: result[position]) == digest
             // A job can also have its row changed by another program, or by a task that it has not started.
-            if effect == .progress || effect == .changesOfOthers && Self.digest(of: result[position]) != digest {
+            if effect == .progress || effect == .changesOfOthers && !isSame {
                 // A row that keeps changing, but stays due, must let the others run.
                 self.streak += 1
-                self.entries[position].retry = self.streak >= 16 ? Retry(due: now) : nil
+                self.entries[position].retry = self.streak >= Self.longestStreak ? Retry(due: now) : nil
+                // The job may only record its attempts. The pause does not grow, because it may also be catching up.
+                self.entries[position].repeats = isSame ? self.entries[position].repeats + 1 : 0
+                if self.entries[position].repeats >= Self.longestStreak {
+                    self.entries[position].retry = Retry(due: now + Self.retryDelay)
+                }
             } else {
                 Self.postpone(&self.entries[position], at: now)
                 unchanged += 1
