@@ -1,5 +1,6 @@
 import Dqlite
 import DqliteTesting
+import Foundation
 import Synchronization
 import TestSupport
 import TestTraits
@@ -120,6 +121,25 @@ final class FeedTests: Sendable {
             await follow("fast")
             #expect(self.gapCount == 3)
             #expect(try await feed.newestID() == 53)
+        }
+    }
+
+    /// Any other first value would move the cursor past the events that the subscriber has yet to read.
+    @Test(.realTime("two threads at once"))
+    func wakeUpCannotOvertakeTheFirstValueOfASubscriber() async throws {
+        try await DqliteTestCluster.withDatabases(nodes: 1, migrations: DqliteMigrations([])) { cluster in
+            let feed: Feed = Feed(try cluster.database(1), logger: Copies.logger)
+            Thread.detachNewThread {
+                while self.isStalled.load(ordering: .relaxed) {
+                    for subscriber in feed.subscribers { subscriber.yield(7) }
+                }
+            }
+            defer { self.isStalled.store(false, ordering: .relaxed) }
+            var overtaken: Int = 0
+            for _ in 0..<20_000 where try await feed.changes(in: "inbox").first(where: { _ in true }) != 0 {
+                overtaken += 1
+            }
+            #expect(overtaken == 0)
         }
     }
 

@@ -71,10 +71,12 @@ final class Feed: ServiceLifecycle.Service {
                 }
             }
             let isOpen: Bool = self.inboxes.withLock { inboxes in
+                // A wake-up that came first would make the subscriber skip its older events.
+                if inboxes != nil { subscriber.yield(0) }
                 inboxes?[inbox, default: [:]][key] = subscriber
                 return inboxes != nil
             }
-            if isOpen { subscriber.yield(0) } else { subscriber.finish() }
+            if !isOpen { subscriber.finish() }
         }
     }
 
