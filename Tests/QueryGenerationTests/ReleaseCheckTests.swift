@@ -175,6 +175,8 @@ import Testing
             "SELECT name FROM customer NATURAL JOIN member"),
         Change("meaning run", "ALTER TABLE member ADD x", "SELECT count(*) FROM member NATURAL JOIN member"),
         Change("lost member(customer_id)", "DROP VIEW lonely; ALTER TABLE member DROP customer_id", delete),
+        Change(nil, "DROP VIEW lonely; UPDATE customer SET name = name ->> 'x' WHERE id > 2", select),
+        Change(nil, "DROP VIEW lonely; WITH c AS (SELECT 2) DELETE FROM customer WHERE id > (SELECT * FROM c)", select),
         Change(nil, rebuild(copy: "SELECT id, name, coalesce(fax, ''), city || '', state"), select),
         Change(
             nil,
@@ -410,8 +412,11 @@ import Testing
     @Test(arguments: [
         ("v (a, b) AS SELECT * FROM t", "b, a", true), ("v AS SELECT * FROM t", "b, a", false),
         ("v AS SELECT DISTINCT * FROM t", "a, b, c", true), ("v AS SELECT * FROM t", "a, c, b", false),
-        // The rows stay the same, but every version of SQLite must give one answer.
-        ("v AS SELECT * FROM t LIMIT 5", "a, b, c", true),
+        ("v AS SELECT * FROM t LIMIT 5", "a, b, c", false), ("v AS SELECT * FROM t ORDER BY b", "a, b, c", false),
+        ("v AS SELECT t.*, count(*) AS n FROM t GROUP BY a", "a, b, c", false),
+        ("v AS SELECT t.*, count(*) AS n FROM t GROUP BY a ORDER BY 3 LIMIT 1", "a, b, c", true),
+        ("v AS SELECT * FROM t UNION SELECT * FROM t", "a, b, c", true),
+        ("v AS SELECT * FROM t ORDER BY 2 LIMIT 1", "a, c, b", true),
     ])
     func columnsBehindAStarCount(view: String, columns: String, isReported: Bool) throws {
         let rebuild = """
@@ -420,6 +425,58 @@ import Testing
             """
         let keys = try self.keys("CREATE TABLE t (a, b); CREATE VIEW \(view)", rebuild, "SELECT a FROM v WHERE a > 0")
         #expect(keys == (isReported ? ["3_m meaning run"] : []))
+    }
+
+    /// Expects some findings, and that plain SQLite gives `query` another value after the migration and a statement.
+    private func checkHarm(_ first: String, _ second: String, _ sql: String, query: String, _ keys: [String]) throws {
+        let values = try ["", second].map { migration in
+            let database = Database()
+            try database.replay(Self.schema + Self.rows + first + migration)
+            try? database.run(sql)
+            return database.literal(of: "(\(query))")
+        }
+        #expect(values[0] != values[1])
+        #expect(try self.keys(first, second, sql) == keys)
+    }
+
+    @Test func triggerWithAnotherSpellingIsChecked() throws {
+        let trigger = """
+            CREATE TRIGGER t AFTER UPDATE ON customer BEGIN
+            DELETE FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id); END;
+            """
+        try self.checkHarm(
+            trigger, "ALTER TABLE member ADD id; DROP TRIGGER t;" + trigger.replacing("member", with: "`member`"),
+            "UPDATE customer SET fax = '' RETURNING id", query: "SELECT count(*) FROM customer", ["3_m meaning run"])
+    }
+
+    @Test func deletionInATriggerHidesNoReplace() throws {
+        let trigger = "CREATE TRIGGER t BEFORE INSERT ON customer BEGIN DELETE FROM customer WHERE fax = ''; END;"
+        let migration = "ALTER TABLE customer ADD locked"
+        #expect(try self.keys(trigger, migration, Self.replace) == ["3_m replace customer.locked"])
+        for sql in [Self.insert, Self.delete] { #expect(try self.keys(trigger, migration, sql) == []) }
+    }
+
+    @Test func remainingCheckHidesNoLostOne() throws {
+        try self.checkHarm(
+            "CREATE TABLE t (n CHECK (n > 0) CHECK (n < 9));",
+            "CREATE TABLE u (n CHECK (n > 0)); INSERT INTO u SELECT n FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t",
+            "INSERT INTO t VALUES (9) RETURNING n", query: "SELECT count(*) FROM t", ["3_m lost t(n)"])
+    }
+
+    @Test(arguments: [("", []), (" WHERE id > 1", ["4_m view v"])])
+    func statementThatWorksAgainKeepsItsMeaning(condition: String, keys: [String]) throws {
+        let view = "CREATE VIEW v AS SELECT name FROM customer"
+        let new = try self.release([view, "DROP VIEW v", view + condition], "SELECT 1")
+        let check = try ReleaseCheck(new, against: self.release([view], "SELECT name FROM v"))
+        #expect(check.keys == ["3_m fails run"] + keys)
+    }
+
+    @Test func viewThatAvoidsANewNameIsOneFinding() throws {
+        let migration = """
+            DROP VIEW lonely; ALTER TABLE member ADD id; CREATE VIEW lonely AS
+            SELECT * FROM customer c WHERE fax > '' AND NOT EXISTS (SELECT 1 FROM member WHERE customer_id = c.id)
+            """
+        #expect(try self.keys("", migration, "SELECT name FROM lonely") == ["3_m view lonely"])
     }
 
     @Test func quotedStringFailsOnlyANewMigration() throws {

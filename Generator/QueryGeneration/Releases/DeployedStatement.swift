@@ -44,11 +44,9 @@ struct DeployedStatement {
         return self.stores(names, of: table) || self.has(.read, table, names)
     }
 
-    /// Returns `true` if the trigger that ``SchemaVersion`` adds for deletions runs without a DELETE.
+    /// SQLite compiles the trigger that ``SchemaVersion`` adds for deletions once for DELETE, and once for REPLACE.
     func replaces(in table: String) -> Bool {
-        self.accesses.prefix { $0.kind != .delete || $0.table != table }.contains {
-            $0.context == "dqlite deletes " + table
-        }
+        self.accesses.count { $0.context == "dqlite deletes " + table } > (self.has(.delete, table) ? 1 : 0)
     }
 }
 

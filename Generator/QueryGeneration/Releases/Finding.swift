@@ -29,8 +29,8 @@ struct Finding {
             "first deploy a release whose statements work on both schemas, with \"ignored: TABLE.COLUMN\" for a "
                 + "column that goes, and then this change"
         case .meaning:
-            "first deploy a release that names the table of each column and the columns of each join, and "
-                + "then this change"
+            "first deploy a release that names the table of each column and the columns of each join and of each "
+                + "*, and then this change"
         case .view: "keep the deployed view, and give the changed one a new name"
         case .null, .enum: "first deploy this change without storing such a value, and store it in a later release"
         case .type: "add a new column instead, and remove the old one in later releases"

@@ -3,14 +3,15 @@ internal import CDqliteSQLite
 /// Finds the statements that SQLite compiles to another program after a migration.
 ///
 /// Both programs come from the old tables with the columns of both versions. A column that a version lacks has a name
-/// that no statement knows, and a `*` reads NULL for it. So only other names and other views can change a program.
+/// that no statement knows. A new column also has another collation there, which shows only if a program compares it,
+/// as with `DISTINCT *`. For a dropped column, a `*` reads NULL.
 struct ProgramComparison {
     private typealias Program = [[String]]
 
     let old: SchemaVersion
     let new: SchemaVersion
     let settings: Configuration
-    /// The statements that work in the new version.
+    /// The statements that work in both versions.
     let statements: [DeployedStatement]
 
     func findings() throws(SQLError) -> [Finding] {
@@ -29,10 +30,12 @@ struct ProgramComparison {
             findings.append(Finding(.view, name.lowercased(), "\(name) changes, so it can have other rows", users))
         }
         let withOldViews: [Program?] = try self.programs(isMigrated: true, self.old.views)
+        let withOldTables: [Program?] = try self.programs(isMigrated: false, self.new.views)
         for index in changed {
             let name: String = self.statements[index].name
             let isExplained: Bool = findings.contains { $0.statements.contains(name) }
-            if isExplained, [nil, before[index]].contains(withOldViews[index]) { continue }
+            let keepsNames: Bool = withOldTables[index] != nil && withOldTables[index] == after[index]
+            if isExplained, keepsNames || [nil, before[index]].contains(withOldViews[index]) { continue }
             findings.append(Finding(.meaning, name, "a name, a join, or a * now refers to other columns", [name]))
         }
         return findings
@@ -51,9 +54,10 @@ struct ProgramComparison {
             }
         }
         // A new or changed trigger has effects on purpose, but a write to a view needs one.
-        for (name, sql) in self.old.triggers.sorted(by: <)
-        where self.new.triggers[name] == sql || SQLText(sql).words.contains("instead") {
-            try? database.run(sql)
+        let triggers: Set<[String]> = Set(self.new.triggers.values.map { SQLText($0).words })
+        for (_, sql) in self.old.triggers.sorted(by: <) {
+            let words: [String] = SQLText(sql).words
+            if triggers.contains(words) || words.contains("instead") { try? database.run(sql) }
         }
         sqlite3_set_authorizer(
             database.connection,
@@ -87,23 +91,24 @@ struct ProgramComparison {
                 continue
             }
             let old: [String] = self.old.schema.columns[before.columns].map(\.name)
-            var new: [String] = self.new.schema.columns[table.columns].map {
+            let new: [String] = self.new.schema.columns[table.columns].map {
                 self.old.schema.column(table.name, $0.name)?.name ?? $0.name
             }
             let alter = "ALTER TABLE " + Schema.quoted(table.name)
             func absent(_ name: String) -> String { Schema.quoted("dqlite absent \(table.name).\(name)") }
-            // Another order matters only to a `*`, as one more column does.
-            if old.filter(new.contains) != new.filter(old.contains) { new.append("dqlite order") }
-            for name in new where !old.contains(name) {
-                try database.run("\(alter) ADD \(isMigrated ? Schema.quoted(name) : absent(name)) ANY")
+            func add(_ before: String, _ after: String) throws(SQLError) {
+                try database.run("\(alter) ADD \(isMigrated ? after + " ANY" : before + " ANY COLLATE RTRIM")")
             }
+            for name in new where !old.contains(name) {
+                try add(Schema.quoted("dqlite later \(table.name).\(name)"), Schema.quoted(name))
+            }
+            // Other positions matter only to a `*`, as a dropped column does.
+            if !new.starts(with: old.filter(new.contains)) { try add("`dqlite order`", absent("dqlite order")) }
             for name in old where isMigrated && !new.contains(name) {
                 try database.run("\(alter) RENAME \(Schema.quoted(name)) TO \(absent(name))")
             }
             // A NATURAL join of a table with itself also compares the absent columns, and with them this one.
-            if old != new {
-                try database.run("\(alter) ADD \(absent("")) ANY COLLATE \(isMigrated ? "RTRIM" : "NOCASE")")
-            }
+            if old != new { try add(absent(""), absent("")) }
         }
         return database
     }

@@ -38,18 +38,22 @@ struct ReleaseCheck {
             try? DeployedStatement($0, in: old)
         }
         func users(of column: Schema.Column) -> [String] { statements.filter { $0.uses(column) }.map(\.name) }
-        var previous: SchemaVersion = old
+        // Each step so far, and for each statement the last one in which it worked.
+        var (steps, lastSteps): ([SchemaVersion], [String: Int]) = ([old], [:])
         func compare() throws(SQLError) {
             let new = try SchemaVersion(database, self.settings)
             let comparison = try SchemaComparison(statements, self.deployed.columns, from: old, to: new)
-            // Programs are compared with those of the step before, so that an accepted finding hides no later one.
-            let programs = ProgramComparison(
-                old: previous, new: new, settings: self.settings, statements: comparison.statements)
-            for finding in try programs.findings() { self.report(finding) }
+            // Programs are compared with those of that step, so that an accepted finding hides no later one.
+            let groups = Dictionary(grouping: comparison.statements) { lastSteps[$0.name] ?? 0 }
+            for (step, group) in groups.sorted(by: { $0.key < $1.key }) {
+                let programs = ProgramComparison(old: steps[step], new: new, settings: self.settings, statements: group)
+                for finding in try programs.findings() { self.report(finding) }
+                for statement in group { lastSteps[statement.name] = steps.count }
+            }
             for finding in comparison.findings where self.seen.insert([finding.subject, finding.problem]).inserted {
                 self.report(finding)
             }
-            previous = new
+            steps.append(new)
         }
         // The new settings alone can remove a function, or change a stored form.
         try compare()
@@ -75,7 +79,7 @@ struct ReleaseCheck {
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)
             do throws(SQLError) {
-                for (column, problem) in try previous.miscopiedColumns(migration.sql, self.settings)
+                for (column, problem) in try steps[steps.count - 1].miscopiedColumns(migration.sql, self.settings)
                 where old.schema.table(column.table) != nil {
                     self.report(Finding(.copy, column.fullName, problem, users(of: column)))
                 }

@@ -90,11 +90,11 @@ extension SchemaComparison {
                 $0.has(.update, name, words) || !holds && $0.has(.insert, name)
             }
         }
-        for check in old {
+        // A new CHECK on the same columns takes the place of an old one.
+        let rewritten: [String] = new.map(\.words).filter { !old.map(\.words).contains($0) }.flatMap(\.self)
+        for check in old where !new.map(\.words).contains(check.words) {
             let columns: [String] = Set(check.words).filter { self.old.schema.column(name, $0) != nil }.sorted()
-            guard !columns.allSatisfy(new.flatMap(\.words).contains), !self.isDropped(columns, of: name) else {
-                continue
-            }
+            guard !columns.allSatisfy(rewritten.contains), !self.isDropped(columns, of: name) else { continue }
             let problem = "\(name) no longer requires \(check.text(0..<check.count))"
             self.add(.lost, "\(name)(\(columns.joined(separator: ",")))", problem) { $0.stores(columns, of: name) }
         }

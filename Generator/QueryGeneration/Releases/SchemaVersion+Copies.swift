@@ -26,9 +26,10 @@ extension SchemaVersion {
             try database.replay(migration, skipping: skipping)
             return database
         }
-        let result: Database = try migrated()
         // An UPDATE or a DELETE can discard values on purpose, but does not excuse a copy that omits them.
-        let copied: Database = (try? migrated(skipping: ["UPDATE", "DELETE"])) ?? result
+        let copied: Database
+        do { copied = try migrated(skipping: ["UPDATE", "DELETE", "WITH"]) } catch { copied = try migrated() }
+        let result: Database = (try? migrated()) ?? copied
         return tables.flatMap(\.columns).filter { !columns[$0].isGenerated }.compactMap { index in
             let column: Schema.Column = columns[index]
             // This fails for a column that is gone, and is empty without rows.
