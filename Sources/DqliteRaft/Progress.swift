@@ -59,7 +59,11 @@ struct Progress: Sendable {
     var acknowledgedRoundStart: MonotonicInstant?
     /// How long the peer promises not to vote for another node, starting when it receives the newest acknowledged
     /// round.
-    var promise = Duration.zero
+    var promise = Duration.zero {
+        didSet { if self.promise != oldValue { self.leaseDuration = RaftSettings.leaseDuration(for: self.promise) } }
+    }
+    /// The part of ``promise`` on which the leader relies.
+    private(set) var leaseDuration = Duration.zero
     /// The longest recent time from the start of a round to the acknowledgment of the next one, or `nil` if it is not
     /// known yet. A shorter lease would have lapsed.
     private(set) var leaseGap: Duration?
@@ -74,7 +78,7 @@ struct Progress: Sendable {
 
     /// The time until which the peer does not vote for another node, or `nil` if it has not promised this yet. The
     /// margin of 10% allows for clock drift.
-    var leaseEnd: MonotonicInstant? { self.acknowledgedRoundStart.map { $0 + self.promise * 9 / 10 } }
+    var leaseEnd: MonotonicInstant? { self.acknowledgedRoundStart.map { $0 + self.leaseDuration } }
 
     mutating func note(leaseGap gap: Duration) {
         (self.leaseGap, self.latestLeaseGap) = (max(gap, self.leaseGap ?? .zero), gap)

@@ -1,9 +1,9 @@
 /// Settings for the timing and the limits of Raft.
 package struct RaftSettings: Hashable, Sendable {
     /// The time between two ticks.
-    package var tickInterval: Duration = .milliseconds(500)
+    package var tickInterval: Duration = .milliseconds(500) { didSet { self.computeLeaseDuration() } }
     /// The minimum election timeout, in ticks. The actual timeouts are random and at most twice as long.
-    package var electionTicks = 6
+    package var electionTicks = 6 { didSet { self.computeLeaseDuration() } }
     /// The number of ticks between two heartbeats.
     package var heartbeatTicks = 1
     /// Whether a leader may serve reads while it holds a lease. Disable leases if the cluster has C nodes, which do not
@@ -41,10 +41,15 @@ package struct RaftSettings: Hashable, Sendable {
     /// The maximum number of reads that wait for a read index.
     package var maximumWaitingReads = 1 << 16
 
-    package init() {}
+    package init() { self.computeLeaseDuration() }
 
     /// The duration for which a node grants no vote after its last contact with a leader.
     var electionTimeout: Duration { self.tickInterval * self.electionTicks }
-    /// The duration of a lease. The margin of 10% allows for clock drift.
-    var leaseDuration: Duration { self.electionTimeout * 9 / 10 }
+    /// The longest duration of a lease. It is stored, because the division is slow.
+    private(set) var leaseDuration = Duration.zero
+
+    private mutating func computeLeaseDuration() { self.leaseDuration = Self.leaseDuration(for: self.electionTimeout) }
+
+    /// Returns the duration of the lease that a promise gives. The margin of 10% allows for clock drift.
+    static func leaseDuration(for promise: Duration) -> Duration { promise * 9 / 10 }
 }
