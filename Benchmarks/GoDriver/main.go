@@ -83,6 +83,13 @@ func run() error {
 
 	fmt.Printf("Medians of %d alternating rounds of %g s. The leader's process ID is %d (ours) and %d (C).\n\n",
 		*rounds, *seconds, sides[0].nodes[0].Process.Pid, sides[1].nodes[0].Process.Pid)
+	// Like the other writes, this runs before the large tables exist.
+	if isListed(keysName, *only) {
+		if err := compareKeys(ctx, sides); err != nil || len(selected) == 0 {
+			return err
+		}
+		fmt.Println()
+	}
 	fmt.Println("| Operation | Clients | Ours /s | C /s | Ours / C | Range | p50 ms, ours : C | p99 ms, ours : C |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, work := range selected {

@@ -58,7 +58,11 @@ func names() (names []string) {
 	for _, work := range workloads {
 		names = append(names, work.name)
 	}
-	return names
+	return append(names, keysName)
+}
+
+func isListed(name, list string) bool {
+	return list == "" || strings.Contains(","+list+",", ","+name+",")
 }
 
 // selectWorkloads returns the workloads in a list with commas, or all of them if the list is empty.
@@ -67,11 +71,15 @@ func selectWorkloads(list string) (selected []workload, err error) {
 		return workloads, nil
 	}
 	for _, work := range workloads {
-		if strings.Contains(","+list+",", ","+work.name+",") {
+		if isListed(work.name, list) {
 			selected = append(selected, work)
 		}
 	}
-	if len(selected) != strings.Count(list, ",")+1 {
+	count := len(selected)
+	if isListed(keysName, list) {
+		count++
+	}
+	if count != strings.Count(list, ",")+1 {
 		return nil, fmt.Errorf("invalid workloads %q; choose from %s", list, strings.Join(names(), ", "))
 	}
 	return selected, nil
