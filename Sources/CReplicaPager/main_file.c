@@ -66,6 +66,9 @@ int rp_main_file_count_read(rp_main_file *file, uint32_t pgno) {
 
 int rp_main_file_end_read(rp_main_file *file, int rc) {
     if (rp_view_is_doomed(file->view)) rc = RP_NOT_LEADER;
+    // After an I/O error, SQLite would roll back the whole transaction, even if the statement only reads.
+    bool may_have_changes = file->is_writer || file->base.pMethods == &rp_private_methods;
+    if (rc == RP_WOULD_BLOCK && may_have_changes) return SQLITE_TOOBIG;
     if (rc != SQLITE_OK) file->failed_read = rc;
     return rc;
 }

@@ -10,9 +10,9 @@ package struct EngineConfiguration: Sendable {
     /// The directory that contains the database files. The engine creates the directory if it is missing, but not its
     /// parent.
     package var directory: String
-    /// Returns whether short reads, and brief inserts in open transactions, may now run on the calling thread; see
+    /// Returns whether short reads, and brief statements of transactions, may now run on the calling thread; see
     /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
-    /// microseconds and do not wait for the disk. An insert can wait for pages that are not in memory.
+    /// microseconds and do not wait for the disk. A write can wait for a few pages that are not in memory.
     package var callerMayRunSQL: @Sendable () -> Bool = { true }
     /// The maximum number of batches that a database has in flight. A value above 1 helps if replication takes
     /// milliseconds.

@@ -167,11 +167,7 @@ import Testing
         let caller = ObjectIdentifier(Thread.current)
         let isOnCaller = Mutex(false)
         let sink = CollectingSink { isOnCaller.withLock { $0 = ObjectIdentifier(Thread.current) == caller } }
-        defer {
-            session.waitUntilIdle()
-            let limit = ContinuousClock.now + .seconds(30)
-            while !session.session.database.lane.isIdle, ContinuousClock.now < limit { sched_yield() }
-        }
+        defer { Self.waitForLane(session) }
         let result = try TestSession.result(of: session.startExec(sql, parameters, sink: sink))
         if let changes { #expect(result.rowsAffected == changes) }
         return isOnCaller.withLock { $0 }
@@ -182,7 +178,7 @@ import Testing
         CREATE TABLE u (a); CREATE TRIGGER r AFTER INSERT ON u BEGIN DELETE FROM t; END
         """
 
-    @Test("small inserts in an open transaction run on the caller's thread, but nothing else does")
+    @Test("small inserts in an open transaction run on the caller's thread")
     func insertsInTransaction() throws {
         let engine = try Self.engine(Self.tables)
         let session = try engine.session()
@@ -204,13 +200,163 @@ import Testing
         arguments: [
             "UPDATE t SET b = b + 100 WHERE a = 1", "DELETE FROM t WHERE a = 1", "INSERT INTO u VALUES (1)",
             "INSERT INTO t (c) SELECT 1", "INSERT INTO t (c) VALUES (1), (2)", "INSERT INTO t (c) VALUES (zeroblob(1))",
-            "REPLACE INTO t VALUES (1, 1, 1)", "SAVEPOINT s",
+            "REPLACE INTO t VALUES (1, 1, 1)", "SAVEPOINT s", "UPDATE t SET c = 1", "UPDATE t SET c = 1 WHERE a > 0",
+            "UPDATE OR REPLACE t SET a = 1 WHERE a = 1", "UPDATE t SET c = zeroblob(1) WHERE a = 1",
+            "UPDATE t SET c = 1 WHERE a = 1 RETURNING c", "UPDATE t SET c = b || b || b || b || b || b WHERE a = 1",
+            "SELECT * FROM t", "SELECT count(*) FROM t", "SELECT c LIKE 'x' FROM t WHERE a = 1",
         ])
     func longStatementsInTransaction(sql: String) throws {
         let engine = try Self.engine("\(Self.tables); INSERT INTO t (b) VALUES (1)")
         let session = try engine.session()
         try session.exec("BEGIN IMMEDIATE")
         for _ in 0..<4 { #expect(try !Self.exec(session, sql)) }
+    }
+
+    // MARK: Statements by key
+
+    private static let accounts = """
+        CREATE TABLE t (a INTEGER PRIMARY KEY, b, n INT NOT NULL DEFAULT 0 CHECK (n >= 0), k TEXT UNIQUE); \
+        INSERT INTO t (a, b, k) VALUES (1, 'x', 'one'), (2, zeroblob(70000), 'two'), (3, zeroblob(8000000), 'three'); \
+        CREATE TABLE w (k TEXT PRIMARY KEY, n INT) WITHOUT ROWID; INSERT INTO w VALUES ('one', 0); \
+        CREATE TABLE history (a, time)
+        """
+
+    /// Runs a request, and returns whether its response was sent on the caller's thread.
+    private static func isOnCaller(_ session: TestSession, _ request: some RequestMessage) throws -> Bool {
+        let caller = ObjectIdentifier(Thread.current)
+        let isOnCaller = Mutex(false)
+        let sink = CollectingSink { isOnCaller.withLock { $0 = ObjectIdentifier(Thread.current) == caller } }
+        if case .failure(let error) = try session.start(request, sink: sink).waitForEnd() { throw error }
+        Self.waitForLane(session)
+        return isOnCaller.withLock { $0 }
+    }
+
+    private static func waitForLane(_ session: TestSession) {
+        session.waitUntilIdle()
+        let limit = ContinuousClock.now + .seconds(30)
+        while !session.session.database.lane.isIdle, ContinuousClock.now < limit { sched_yield() }
+    }
+
+    /// Returns the integers of a result.
+    private static func numbers(_ session: TestSession, _ sql: String) throws -> [Int64] {
+        defer { Self.waitForLane(session) }
+        return try session.query(sql).rows.joined().compactMap { if case .integer(let n) = $0 { n } else { nil } }
+    }
+
+    @Test(
+        "statements by key run on the caller's thread from their third run on, in each kind of request",
+        arguments: [
+            ("UPDATE t SET n = n + ?1 WHERE a = ?1", 10), ("SELECT n FROM t WHERE a = ?", 0),
+            ("update or ignore main.t as x set b = 'where', n = n + ? where k = 'one';", 10),
+            ("UPDATE w SET n = n + ? WHERE k = 'one'", 10), ("SELECT *, ? FROM t WHERE k = 'one' LIMIT 1", 0),
+            ("UPDATE t SET (b, n) = (b || 'x', n + :n) WHERE a = :n AND n >= 0", 10),
+            ("UPDATE t SET n = 1 WHERE a = 100 + ?", 0), ("INSERT INTO history VALUES (?, CURRENT_TIMESTAMP)", 0),
+        ])
+    func statementsByKey(sql: String, sum: Int64) throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        let (id, values) = (try session.prepare(sql).statementID, [Value.integer(1)])
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for run in 0..<3 {
+            #expect(try Self.isOnCaller(session, ExecSQLRequest(sql: sql, parameters: values)) == (run == 2))
+            #expect(try Self.isOnCaller(session, ExecRequest(statementID: id, parameters: values)) == (run == 2))
+        }
+        for _ in 0..<2 {
+            #expect(try Self.isOnCaller(session, QuerySQLRequest(sql: sql, parameters: values)))
+            #expect(try Self.isOnCaller(session, QueryRequest(statementID: id, parameters: values)))
+        }
+        try session.exec("COMMIT")
+        #expect(try Self.numbers(session, "SELECT (SELECT n FROM t WHERE a = 1) + (SELECT n FROM w)") == [sum])
+    }
+
+    @Test func newSessionRunsStatementsOfSpareConnectionOnCallersThread() throws {
+        let engine = try Self.engine(Self.accounts)
+        let statements = [
+            "UPDATE t SET n = n + 1 WHERE a = 1", "SELECT n FROM t WHERE a = 1",
+            "INSERT INTO history VALUES (1, CURRENT_TIMESTAMP)",
+        ]
+        for transaction in 0..<6 {
+            let session = try engine.session()
+            _ = try Self.exec(session, "BEGIN IMMEDIATE")
+            for sql in statements { #expect(try Self.exec(session, sql) || transaction < 4) }
+            _ = try Self.exec(session, "COMMIT")
+            session.close()
+        }
+        #expect(try Self.numbers(engine.session(), "SELECT n FROM t WHERE a = 1") == [6])
+    }
+
+    @Test(
+        "a large row moves a statement to the lane before any change, and the transaction continues",
+        arguments: [
+            ("UPDATE t SET b = 'y', n = n + 1 WHERE a = ?", 1), ("UPDATE t SET n = n + 1 WHERE a = ?", 1),
+            ("SELECT n FROM t WHERE a = ? AND b <> 1", 0), ("SELECT 1, 2 UNION ALL SELECT n, b FROM t WHERE a = ?", 0),
+        ], [2, 3])
+    func largeRowInTransaction(statement: (sql: String, change: Int64), key: Int64) throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        _ = try Self.exec(session, "BEGIN IMMEDIATE; INSERT INTO history VALUES (1, 1)")
+        for run in 0..<3 { #expect(try Self.exec(session, statement.sql, [.integer(1)]) == (run == 2)) }
+        #expect(try !Self.isOnCaller(session, QuerySQLRequest(sql: statement.sql, parameters: [.integer(key)])))
+        try session.exec("COMMIT")
+        let sql = "SELECT n, (SELECT count(*) FROM history) FROM t WHERE a = \(key)"
+        #expect(try Self.numbers(session, sql) == [statement.change, 1])
+    }
+
+    /// To read a column, SQLite follows the pages of the columns before it, until the pager fails a read.
+    @Test func failedReadOfTrialLeavesTransactionOpen() throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        let sql = "SELECT k FROM t WHERE a = ?"
+        _ = try Self.exec(session, "BEGIN IMMEDIATE; INSERT INTO history VALUES (1, 1)")
+        for run in 0..<3 { #expect(try Self.exec(session, sql, [.integer(1)]) == (run == 2)) }
+        #expect(try !Self.exec(session, sql, [.integer(3)]))
+        try session.exec("COMMIT")
+        #expect(try Self.numbers(session, "SELECT count(*) FROM history") == [1])
+    }
+
+    @Test func rowThatGrowsLeavesCallersThread() throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for run in 0..<19 {
+            // The trial has the old value, of 2^run bytes, and some others.
+            let isOnCaller = try Self.exec(session, "UPDATE t SET b = b || b WHERE a = 1", changes: 1)
+            #expect(isOnCaller == (2..<16).contains(run), "run \(run)")
+        }
+        #expect(try Self.numbers(session, "SELECT length(b) FROM t WHERE a = 1") == [1 << 19])
+    }
+
+    @Test func trialsChangeNeitherCountsNorErrors() throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        let update = "UPDATE OR ROLLBACK t SET n = n + abs(?) - 2 WHERE a = 1"
+        for run: Int64 in 1...4 {
+            _ = try Self.exec(session, update, [.integer(3)], changes: 1)
+            _ = try Self.exec(session, "INSERT INTO history VALUES (0, 0), (0, 0)")
+            _ = try Self.exec(session, "SELECT n FROM t WHERE a = 1", changes: 2)
+            _ = try Self.exec(session, "UPDATE w SET n = changes() WHERE k = 'one'")
+            let sql = "SELECT n, changes(), total_changes(), last_insert_rowid() FROM w"
+            #expect(try Self.numbers(session, sql) == [2, 1, 4 * run, 2 * run])
+        }
+        // The trial fails with the overflow too, but only the statement reports it.
+        #expect(failure { try Self.exec(session, update, [.integer(.min)]) }?.message == "integer overflow")
+        for _ in 0..<2 { #expect(try Self.exec(session, update, [.integer(0)], changes: 1)) }
+        #expect(failure { try Self.exec(session, update, [.integer(0)]) }?.code == 275)
+        #expect(try Self.numbers(session, "SELECT count(*) FROM history") == [0])
+    }
+
+    @Test func updateWithNewTriggerLeavesCallersThread() throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        let update = "UPDATE t SET n = n + 1 WHERE a = 1"
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for run in 0..<3 { #expect(try Self.exec(session, update) == (run == 2)) }
+        try session.exec("COMMIT")
+        try engine.session().exec("CREATE TRIGGER r AFTER UPDATE ON t BEGIN INSERT INTO history VALUES (1, 1); END")
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for _ in 0..<4 { #expect(try !Self.exec(session, update, changes: 1)) }
+        #expect(try Self.numbers(session, "SELECT n, (SELECT count(*) FROM history) FROM t WHERE a = 1") == [7, 4])
     }
 }
 

@@ -310,6 +310,9 @@ bool rp_connection_take_limit_hit(struct sqlite3 *connection);
 /// statement fails when it needs a page that is not in the operating system's page cache. In that case, allow blocking,
 /// and run the statement again on a thread that may block. If the system cannot tell whether a read would block, this
 /// setting has no effect.
+///
+/// In a write transaction and on a private copy, the error is SQLITE_TOOBIG, which leaves the transaction open. Only
+/// statements that read may run there without blocking, because SQLite cannot always undo a part of a write.
 void rp_connection_set_blocking(struct sqlite3 *connection, bool may_block);
 
 /// Limits how many more pages this connection may read while blocking is not allowed. If a statement needs more

@@ -7,18 +7,31 @@ internal import CDqliteSQLite
 /// example, `Count` reads a whole table, an instruction for a virtual table can run any code, and `a LIKE b` may
 /// compare every part of `a` with every part of `b`.
 enum Bytecode {
+    /// What a brief statement on the overlay does with its row.
+    enum Access {
+        case insert
+        case select
+        case update
+    }
+
     /// Returns `true` if an event loop may run the program, and `nil` if the program cannot be read.
     ///
-    /// On the committed view, each instruction has to be brief. On the overlay, the program must insert a single row,
-    /// without a loop.
-    static func isBrief(_ statement: Statement, on connection: Connection) -> Bool? {
-        let isInsert = connection.view == .overlay
-        let opcodes = isInsert ? self.opcodesOfInserts : self.opcodesOfReads
-        let functions = isInsert ? self.functionsOfInserts : self.functionsOfReads
+    /// Each instruction has to be brief. On the overlay, the program must also have no loop.
+    ///
+    /// - Parameter access: What the program may do on the overlay, or `nil` on the committed view.
+    static func isBrief(_ sql: String, as access: Access?, on connection: Connection) -> Bool? {
+        let opcodes =
+            switch access {
+            case nil: self.opcodesOfReads
+            case .insert: self.opcodesOfInserts
+            case .select: self.opcodesOfSelects
+            case .update: self.opcodesOfUpdates
+            }
+        let functions = access == nil ? self.functionsOfReads : self.functionsOfTransactions
         let replacements = connection.definitions?.own.replacements ?? []
         let collations = connection.definitions?.own.collationPatterns ?? []
-        var (count, start) = (0, 0)
-        return self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
+        var (count, start, concatenations) = (0, 0, 0)
+        return self.allInstructions(of: sql, on: connection) { opcode, handle in
             count += 1
             // SQLite checks the progress only when a program jumps back or returns a row, so limit the length of the
             // program.
@@ -26,7 +39,16 @@ enum Bytecode {
             if opcode == "Init" { start = Int(sqlite3_column_int(handle, 3)) }
             // A jump back is a loop, except in the last instructions. A program begins with those, and then jumps back
             // to the first ones.
-            if isInsert, opcode == "Goto", count <= start, sqlite3_column_int(handle, 3) < count { return false }
+            if access != nil, opcode == "Goto", count <= start, sqlite3_column_int(handle, 3) < count { return false }
+            // The pager cannot tell whether a read of a TEMP table would wait for the disk.
+            if access == .select, opcode == "Transaction", sqlite3_column_int(handle, 2) != 0 { return false }
+            // If the second operand has SQLite's `OPFLAG_ISNOOP`, this only calls a hook.
+            if access == .update, opcode == "Delete" { return sqlite3_column_int(handle, 3) & 0x40 != 0 }
+            // Each of these can double a value, and a trial does not see the new values of generated columns.
+            if access == .update, opcode == "Concat" {
+                concatenations += 1
+                return concatenations <= 4
+            }
             // A key or a comparison names its collations in this operand.
             if !collations.isEmpty, opcode != "String8", let operand = sqlite3_column_text(handle, 5),
                 collations.contains(where: { sqlite3_strlike($0, String(cString: operand), 0) == 0 })
@@ -153,12 +175,32 @@ enum Bytecode {
         "Abortable", "Affinity", "And", "Close", "CollSeq", "Copy", "Eq", "Explain", "FkCheck", "FkCounter", "FkIfZero",
         "Found", "Ge", "Goto", "Gt", "Halt", "HaltIfNull", "IdxInsert", "If", "IfNot", "Init", "Insert", "Int64",
         "IntCopy", "Integer", "IsNull", "Le", "Lt", "MakeRecord", "Move", "MustBeInt", "Ne", "NewRowid", "NoConflict",
-        "Noop", "Not", "NotExists", "NotFound", "NotNull", "Null", "OpenRead", "OpenWrite", "Or", "Real",
+        "Noop", "Not", "NotExists", "NotFound", "NotNull", "Null", "Once", "OpenRead", "OpenWrite", "Or", "Real",
         "RealAffinity",
         "ReleaseReg", "SCopy", "SeekRowid", "SoftNull", "String", "String8", "Transaction", "TypeCheck", "Variable",
     ]
 
-    private static let functionsOfInserts: Set<String> = [
+    /// Instructions that find a row by a unique key, and compute with its values.
+    private static let opcodesOfLookups: Set<String> = [
+        "Add", "AddImm", "Affinity", "And", "BitAnd", "BitNot", "BitOr", "Blob", "Cast", "Close", "CollSeq", "Column",
+        "ColumnsUsed", "Copy", "CursorHint", "DeferredSeek", "Divide", "Eq", "Explain", "FinishSeek", "Ge", "Goto",
+        "Gt", "Halt", "IdxGT", "IdxRowid", "If", "IfNot", "IfNullRow", "Init", "Int64", "IntCopy", "Integer", "IsNull",
+        "IsTrue", "Le", "Lt", "Move", "Multiply", "MustBeInt", "Ne", "Noop", "Not", "NotNull", "Null", "Once", "Or",
+        "Real", "RealAffinity", "ReleaseReg", "Remainder", "Rowid", "SCopy", "SeekGE", "SeekRowid", "ShiftLeft",
+        "ShiftRight", "SoftNull", "String", "String8", "Subtract", "Transaction", "TypeCheck", "Variable", "ZeroOrNull",
+    ]
+
+    private static let opcodesOfSelects = Self.opcodesOfLookups.union([
+        "Concat", "DecrJumpZero", "OpenRead", "ResultRow",
+    ])
+
+    /// These instructions overwrite the row that was found. They change no index and check no foreign key, because a
+    /// trial does not read those pages.
+    private static let opcodesOfUpdates = Self.opcodesOfLookups.union([
+        "Abortable", "HaltIfNull", "IdxInsert", "Insert", "MakeRecord", "OpenWrite",
+    ])
+
+    private static let functionsOfTransactions: Set<String> = [
         "abs", "current_date", "current_time", "current_timestamp", "date", "datetime", "julianday", "length", "lower",
         "round", "time", "typeof", "unixepoch", "upper",
     ]

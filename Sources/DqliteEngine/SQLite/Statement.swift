@@ -78,6 +78,10 @@ final class Statement {
     var isLong = false
     /// Whether each instruction of the program is brief; see ``Bytecode``.
     private var hasBriefInstructions = false
+    /// How a statement on the overlay uses its row, if its instructions are brief.
+    private var access: Bytecode.Access?
+    /// For an UPDATE by key, a SELECT of its whole row and its new values.
+    private var rowQuery: Statement?
     /// The number of times that SQLite had recompiled the statement when its program was examined.
     private var examined: Int32 = -1
     private var examinations = 0
@@ -120,8 +124,37 @@ final class Statement {
         }
         guard self.examined != self.recompilations, self.examinations < 8 else { return }
         self.examinations += 1
-        self.hasBriefInstructions = Bytecode.isBrief(self, on: connection) ?? false
         self.examined = self.recompilations
+        let isUpdate = sqlite3_sql(self.handle).map {
+            SQLText.begins(UnsafeRawBufferPointer(start: $0, count: strlen($0)), with: "UPDATE")
+        }
+        if connection.view == .overlay {
+            self.access = isUpdate == true ? .update : self.traits.contains(.changesRows) ? .insert : .select
+        }
+        self.rowQuery = nil
+        self.hasBriefInstructions = Bytecode.isBrief(self.sql, as: self.access, on: connection) ?? false
+        guard self.hasBriefInstructions, self.access == .update else { return }
+        if self.memory <= Connection.maximumBriefValueSize, let sql = SQLText.rowQuery(ofUpdate: self.sql),
+            Bytecode.isBrief(sql, as: .select, on: connection) == true,
+            let handle = try? Self.compile(sql, on: connection)
+        {
+            self.rowQuery = Statement(handle: handle, traits: [])
+        }
+        self.hasBriefInstructions = self.rowQuery != nil
+    }
+
+    /// A SELECT that reads the same row as this brief statement on the overlay, or `nil` if it reads no row.
+    var trial: Statement? { self.access == .select ? self : self.rowQuery }
+
+    /// The size of the text and the BLOBs in the current row, in bytes.
+    var rowSize: Int {
+        var size = 0
+        for column in 0..<Int(sqlite3_data_count(self.handle)) {
+            let value = self.value(column)
+            let type = sqlite3_value_type(value)
+            if type == SQLITE_TEXT || type == SQLITE_BLOB { size += Int(sqlite3_value_bytes(value)) }
+        }
+        return size
     }
 
     /// Returns `true` if the result can change although the pages that the last run has read do not. PRAGMAs read the

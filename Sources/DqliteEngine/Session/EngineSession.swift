@@ -547,7 +547,7 @@ extension EngineSession: Job {
         case .waitsForWriteLock(let ticket):
             return self.change { $0.waitForWriteLock(ticket) } ? nil : .proceed(nil)
         case .moves(let place):
-            if case .caller = thread, place == .lane, self.runner.isBriefInsert, self.database.lane.enter() {
+            if case .caller = thread, place == .lane, self.runner.isBriefInTransaction, self.database.lane.enter() {
                 defer { self.database.lane.leave() }
                 return self.advance(after: nil, at: .callerInLane)
             }

@@ -15,7 +15,10 @@ extension StatementRunner {
         if self.holdsWriteLock {
             switch thread {
             case .lane: return nil
-            case .callerInLane: return self.isBriefInsert ? nil : .lane
+            case .callerInLane:
+                // Only a statement that has begun on this thread gets here with its rows.
+                if case .rows = execution.stage { return nil }
+                return self.isBriefInTransaction ? nil : .lane
             case .caller, .pool, .ending, .preparation, .completion: return .lane
             }
         }
@@ -28,20 +31,51 @@ extension StatementRunner {
         }
     }
 
-    /// Whether the next statement inserts one small row in an open transaction, so that the caller's thread can run it.
+    /// Whether the next statement inserts, selects, or updates one row in an open transaction, so that the caller's
+    /// thread can run it if it passes ``passesTrial()``.
     ///
-    /// Unlike a read, a write cannot be stopped and then run again, because SQLite rolls back the whole transaction
-    /// after some errors. The caller's thread therefore runs only writes that are certain to be brief. Only pages that
-    /// are not in memory can delay them. After such a delay, the next run uses the lane's thread.
-    var isBriefInsert: Bool {
+    /// A write cannot be stopped and then run again, because SQLite rolls back the whole transaction after some errors.
+    /// The caller's thread therefore runs only statements that are certain to be brief. Only the few pages to which a
+    /// write adds data can delay it, if they are not in memory. After such a delay, the next run is in the lane.
+    var isBriefInTransaction: Bool {
         guard let execution, case .ready = execution.stage, execution.run.view == .overlay, self.isInTransaction,
-            execution.size <= Connection.maximumBriefValueSize,
-            self.overlay?.connection.definitions?.allowsBriefWrites != false
+            execution.size <= Connection.maximumBriefValueSize, let connection = self.overlay?.connection,
+            connection.definitions?.allowsBriefWrites != false, let statement = execution.run.statement,
+            statement.isBrief
         else { return false }
+        // A trial must not open the snapshot of the transaction, because its statement may never run.
+        if statement.trial != nil, execution.context.isBatch || !connection.isWriting { return false }
         switch execution.kind {
-        case .exec, .execSQL: return execution.run.statement?.isBrief ?? false
+        case .exec, .execSQL, .query, .querySQL: return true
         default: return false
         }
+    }
+
+    /// Returns `true` if the row that the next statement selects or updates is small and in memory. This changes
+    /// nothing, and never waits for the disk.
+    ///
+    /// - Throws: The error of the trial, if SQLite has rolled back the transaction because of it.
+    func passesTrial() throws(EngineError) -> Bool {
+        let execution = self.running
+        guard let trial = execution.run.statement?.trial, let connection = self.connection else { return true }
+        var parameters = execution.script.parameters
+        defer { trial.reset() }
+        connection.isBrief = false
+        guard (try? trial.bind(&parameters, available: execution.script.parameterCount)) != nil else { return false }
+        connection.beginMemory(valueSize: execution.size)
+        connection.isBrief = true
+        defer { connection.isBrief = false }
+        connection.progress.begin(isBrief: true)
+        var size = 0
+        while size <= Connection.maximumBriefValueSize {
+            switch connection.charged({ trial.step() }) {
+            case SQLITE_ROW: size += trial.rowSize
+            case SQLITE_DONE: return true
+            case let result where connection.isInAutocommit: throw self.failure(ResultCode(result))
+            default: return false
+            }
+        }
+        return false
     }
 
     enum Search {

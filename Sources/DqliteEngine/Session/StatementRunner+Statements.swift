@@ -58,6 +58,7 @@ extension StatementRunner {
                 execution.stage = .writeLock
             case .ready:
                 if let place = self.place(from: thread) { return .moves(place) }
+                if case .callerInLane = thread, try !self.passesTrial() { return .moves(.lane) }
                 if self.holdsWriteLock { try self.beginWrite() }
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
@@ -69,7 +70,9 @@ extension StatementRunner {
                     (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
                 }
                 // The authorizer does not see the runs of a compiled statement, and a failed run can leave changes.
-                if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) { self.stateChanges += 1 }
+                if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) {
+                    self.stateChanges += 1
+                }
                 try self.bind()
                 try self.work(for: statement, on: connection)
                 let isCheck = execution.batch?.isChecking == true
@@ -247,8 +250,9 @@ extension StatementRunner {
             try connection.execute("SAVEPOINT \(Self.savepoint)")
             execution.run.hasSavepoint = true
         }
-        // Examine a write before it runs, because EXPLAIN resets the number of changed rows.
-        if connection.view == .overlay, traits.contains(.changesRows),
+        // EXPLAIN resets the number of changed rows. So examine a write before it runs, unless it reads that number.
+        if connection.view == .overlay, self.holdsWriteLock, !traits.contains(.readsChanges),
+            traits.contains(.changesRows) || traits.isEmpty,
             !connection.isInAutocommit, !statement.isLong, !execution.context.isBatch
         {
             statement.examine(on: connection)
