@@ -41,6 +41,8 @@ package struct Backlog: Sendable {
     private var isTurnAbandoned: Bool = false
     private var overload: Overload?
     private var nextSearch = -Double.infinity
+    /// When an overload may next end on trial, and how long after the last trial that is.
+    private var trial = (next: -Double.infinity, interval: 0.0)
 
     /// - Parameter width: The number of calls that have a turn at the same time.
     package init(width: Int = 1) { self.width = Double(width) }
@@ -91,6 +93,15 @@ package struct Backlog: Sendable {
         }
         self.overload?.lastSign = now
         return true
+    }
+
+    /// Ends an overload, because the queue could be faster without it. If the excess is real, the overload returns
+    /// when calls are late again, and further trials become rarer: after 2, 4, 8, and then every 10 timeouts.
+    package mutating func endOverloadOnTrial(at now: Double) {
+        guard let overload, now >= self.trial.next else { return }
+        let (shortest, longest) = (overload.timeout * 2, overload.timeout * 10)
+        let interval = now > self.trial.next + longest ? shortest : min(self.trial.interval * 2, longest)
+        (self.overload, self.trial) = (nil, (now + interval, interval))
     }
 
     /// Returns `true` while the queue refuses the calls that have waited too long.

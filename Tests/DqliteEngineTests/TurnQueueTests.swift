@@ -35,6 +35,41 @@ import Testing
         #expect(self.order(queue) == [1, 3, 4, 5, 6])
     }
 
+    @Test func restOfATurnBeginsTheNextOneAndKeepsItsDeadline() {
+        var queue = self.queue([(own, true), (other, false), (own, true)])
+        let late = self.start + .milliseconds(4900)
+        #expect(queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: late)?.tickets == [1, 3])
+        queue.endTurn(of: 0)
+        _ = queue.leave(0, now: late)
+        #expect(queue.beginTurn(of: 1, on: ObjectIdentifier(self.own), now: late)?.tickets == [3])
+        queue.endTurn(of: 1)
+        #expect(queue.expire(now: self.start + .seconds(5)).map(\.waiter.owner) == [2, 3])
+    }
+
+    @Test func overloadEndsOnceForALongTurnAndReturnsIfItIsReal() {
+        var (queue, now) = (WriterQueue(), self.start)
+        var next: UInt64 = 0
+        func overload() -> [UInt64]? {
+            queue.refused = []
+            // Ten requests arrive for each one that ends.
+            for _ in 0..<200 where queue.refused.isEmpty {
+                for _ in 0..<10 {
+                    next += 1
+                    let origin = WriterQueue.Origin(connection: ObjectIdentifier(self.own), ticket: next)
+                    _ = queue.request(next, now: now, timeout: .seconds(5), from: origin)
+                }
+                now = now + .milliseconds(50)
+                _ = queue.expire(now: now)
+                _ = queue.leave(queue.holder!.owner, now: now)
+            }
+            #expect(!queue.refused.isEmpty)
+            defer { queue.endTurn(of: queue.holder!.owner) }
+            return queue.beginTurn(of: queue.holder!.owner, on: ObjectIdentifier(self.own), now: now)?.tickets
+        }
+        #expect(overload()?.isEmpty == false)
+        #expect(overload()?.isEmpty == true)
+    }
+
     @Test func nextStatementOfAScriptWaitsForTheEndOfATurn() {
         var queue = self.queue([(other, false), (own, true), (own, true)])
         _ = queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)

@@ -3,6 +3,19 @@ import DqliteSQL
 package import NIOCore
 
 package struct OutgoingRequest: Sendable {
+    /// A statement with which the client itself ends a transaction.
+    enum Ending: String {
+        case commit = "COMMIT"
+        case rollback = "ROLLBACK"
+    }
+
+    /// The content of a frame. It is a class, so that requests without one stay small.
+    final class Envelope: Sendable {
+        let content: Request
+
+        init(_ content: Request) { self.content = content }
+    }
+
     /// The request's ID on this connection. Only the protobuf encoding sends it.
     package var id: UInt64
     /// The complete frame, or only the body if there is a ``header``.
@@ -29,6 +42,10 @@ package struct OutgoingRequest: Sendable {
     package var isAwaited: Bool = false
     /// The SQL, or `nil` if it cannot contain several statements.
     var sql: String?
+    /// How the request ends its transaction. A statement of a closure has none, whatever its text.
+    var ending: Ending?
+    /// What ``bytes`` encodes, while a ``TurnTransaction`` has the request.
+    var envelope: Envelope?
     /// An identifier of the task that sends the request.
     var task: Int?
     /// The task that reads the rows.

@@ -11,8 +11,8 @@ struct Attempts: Sendable {
     var wasBusy: DqliteError?
     /// Whether the node has rolled back the transaction of the previous attempt.
     var wasRolledBack: Bool = false
-    /// Whether an attempt has asked for a ``LockTurn``.
-    var hasTakenTurn: Bool = false
+    /// The last attempt that has asked for a ``LockTurn``.
+    var turn: TurnTransaction?
 
     /// Waits for the next attempt. Returns `false` instead if the call must not be retried, or has no time left.
     ///

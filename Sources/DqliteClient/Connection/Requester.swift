@@ -40,6 +40,8 @@ struct Requester: Sendable {
     var turnsOfWrite: TransactionTurns?
     /// Receives the requests instead of the connection if the session's transaction runs in a turn.
     var turn: TurnTransaction?
+    /// See ``OutgoingRequest/ending``.
+    var ending: OutgoingRequest.Ending?
 
     private func submit(_ request: OutgoingRequest, reply: Reply) {
         if let turn { turn.submit(request, reply: reply) } else { self.link.submit(request, reply: reply) }
@@ -270,16 +272,17 @@ struct Requester: Sendable {
             deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
-            isCleanup: closes || Message.anyKind == .finalize, task: ReaderTask.current)
-        (request.bytes, request.header) = try self.encode(
+            isCleanup: closes || Message.anyKind == .finalize, ending: self.ending, task: ReaderTask.current)
+        (request.bytes, request.header, request.envelope) = try self.encode(
             message, id: request.id, revision: revision, timeout: timeout, options: options)
         return request
     }
 
     /// Returns the frame of a request. For a node in the same process, returns its body and its envelope instead.
+    /// For a turn, returns both the frame and the envelope.
     private func encode<Message: AnyRequestWithResponse>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
-    ) throws(DqliteError) -> (ByteBuffer, RequestHeader?) {
+    ) throws(DqliteError) -> (ByteBuffer, RequestHeader?, OutgoingRequest.Envelope?) {
         var options: DqliteCallOptions = options
         if let snapshot {
             guard !Message.mayWrite || Message.anyKind == .querySQL else { throw .onlyQueries }
@@ -290,6 +293,7 @@ struct Requester: Sendable {
         let consistency = options.readConsistency
         var buffer = ByteBuffer()
         var header: RequestHeader?
+        var envelope: OutgoingRequest.Envelope?
         switch self.link.encoding {
         case .dqlite:
             guard consistency == nil else {
@@ -350,6 +354,7 @@ struct Requester: Sendable {
             } else {
                 if self.knowsResolve { request.useResolveRequest(forRows: Message.Response.anyKind == .rows) }
                 buffer.writeEnvelope(request)
+                if self.turn != nil { envelope = OutgoingRequest.Envelope(request) }
             }
         }
         // If a request exceeds the limit, the node closes the connection with all its sessions. The limit excludes the
@@ -362,7 +367,7 @@ struct Requester: Sendable {
                     "the request has \(buffer.readableBytes) bytes, but nodes accept at most \(Self.maximumRequestSize)"
             )
         }
-        return (buffer, header)
+        return (buffer, header, envelope)
     }
 
     /// The size in bytes of the largest frame body, and of the largest envelope, that a node accepts.

@@ -4,7 +4,7 @@ import NIOCore
 /// Transactions that get the write lock one after another, and share a private copy.
 ///
 /// Each one begins on the copy when the one before it has ended there, so they wait for no round trip. If one has to
-/// continue on the leader, the copy no longer has all changes, so the turn ends, and the others run on the leader too.
+/// continue on the leader, the copy no longer has all changes, so the turn ends, and the others wait for the next.
 ///
 /// @unchecked: the lock of ``LockTurns`` guards all that changes. Each method with its state needs that lock.
 final class LockTurn: @unchecked Sendable {
@@ -94,14 +94,13 @@ final class LockTurn: @unchecked Sendable {
         next.begin(in: self, &state)
     }
 
-    /// Lets all remaining transactions continue on the leader.
+    /// Moves the transaction that is due, which tells the leader that the turn is over. The others keep waiting.
     func end(_ state: inout LockTurns.State) {
         guard !exchange(&self.isOver, with: true) else { return }
         self.stopWaiting()
         state.balance.note(savedTrips: self.savedTrips, cost: self.cost, now: self.eventLoop.now)
-        for case let transaction? in [self.current.take()] + exchange(&self.waiting, with: []) {
-            transaction.move(&state)
-        }
+        (self.current.take() ?? self.waiting.popFirst() ?? nil)?.move(&state)
+        for case let transaction? in exchange(&self.waiting, with: []) { transaction.leaveTurn(&state) }
         state.afterwards { [copy = self.copy.take(), timer = self.timer.take()] in
             timer?.cancel()
             copy?.close()

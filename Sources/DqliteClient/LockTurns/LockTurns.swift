@@ -23,6 +23,9 @@ package final class LockTurns: Sendable {
         /// The work that has to be done without the lock, in order.
         fileprivate var effects: [@Sendable () -> Void] = []
 
+        /// Returns whether one more transaction should wait for a turn.
+        mutating func admitsToTurn(now: NIODeadline) -> Bool { self.ignoresBalance || self.balance.admits(now: now) }
+
         mutating func afterwards(_ effect: @escaping @Sendable () -> Void) { self.effects.append(effect) }
     }
 
@@ -38,21 +41,22 @@ package final class LockTurns: Sendable {
 
     /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not pay.
     ///
-    /// - Parameter attempts: Only one attempt of a call takes a turn, because the copy may be the cause of its failure.
+    /// - Parameter attempts: Only one attempt of a call uses a copy, because the copy may be the cause of its failure.
     /// - Returns: `true` if it will.
     func adopt(_ session: DqliteConnection, _ attempts: inout Attempts) -> Bool {
         let now: NIODeadline = session.link.now
-        guard !attempts.hasTakenTurn else {
-            self.state.withLock { $0.balance.noteSecondRun(now: now) }
-            return false
+        let isSecondRun: Bool = self.state.withLock { state in
+            guard attempts.turn?.hasUsedCopy == true else { return false }
+            state.balance.noteSecondRun(now: now)
+            return true
         }
-        guard session.opened.has(.turns), attempts.deadline - now >= TurnTransaction.shortestTimeout * 2,
-            self.state.withLock({ $0.ignoresBalance || $0.balance.pays(now: now) })
+        guard !isSecondRun, session.opened.has(.turns), attempts.deadline - now >= TurnTransaction.shortestTimeout * 2,
+            self.state.withLock({ $0.admitsToTurn(now: now) })
         else { return false }
-        attempts.hasTakenTurn = true
         self.replica.expectTurn(on: session.link.eventLoop)
         let transaction: TurnTransaction = TurnTransaction(on: session, in: self)
         session.turn.withLock { $0 = transaction }
+        attempts.turn = transaction
         return true
     }
 

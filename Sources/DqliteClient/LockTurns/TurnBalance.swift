@@ -10,14 +10,25 @@ struct TurnBalance {
     /// After turns have lost time, they pause for so many times as long, within these limits.
     private static let pauseFactor: Int64 = 50
     private static let pauses: ClosedRange<TimeAmount> = .seconds(1)...(.seconds(30))
+    /// A pause also ends when one round trip for each of its transactions adds up to this time. On a slow network,
+    /// they would otherwise fill the queue for the lock for much longer than the pause itself.
+    private static let pauseBudget: TimeAmount = .milliseconds(300)
 
     private var roundTrip: TimeAmount?
     private var turns: Int = 0
     private var savedTrips: Int64 = 0
     private var cost: TimeAmount = .zero
     private var pauseEnd: NIODeadline = .distantPast
+    private var budget: TimeAmount = .zero
 
-    func pays(now: NIODeadline) -> Bool { now >= self.pauseEnd }
+    /// Returns whether a transaction should take a turn, and counts it if not.
+    mutating func admits(now: NIODeadline) -> Bool {
+        guard now < self.pauseEnd, self.budget > .zero else { return true }
+        self.budget -= self.roundTrip ?? .zero
+        return false
+    }
+
+    private mutating func pause(until end: NIODeadline) { (self.pauseEnd, self.budget) = (end, Self.pauseBudget) }
 
     /// Records how long the leader has taken to respond to a trivial request.
     mutating func note(roundTrip: TimeAmount) {
@@ -26,7 +37,9 @@ struct TurnBalance {
 
     /// Records that a closure of a turn has to run again. If its replica differs from the leader, for example in its
     /// time zone, the next ones would too.
-    mutating func noteSecondRun(now: NIODeadline) { self.pauseEnd = max(self.pauseEnd, now + Self.pauses.lowerBound) }
+    mutating func noteSecondRun(now: NIODeadline) {
+        self.pause(until: max(self.pauseEnd, now + Self.pauses.lowerBound))
+    }
 
     /// Records a turn that has ended.
     ///
@@ -41,7 +54,7 @@ struct TurnBalance {
         let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
         guard self.turns >= Self.sample || loss >= LockTurn.timeLimit else { return }
         if loss > .zero {
-            self.pauseEnd = now + min(max(loss * Self.pauseFactor, Self.pauses.lowerBound), Self.pauses.upperBound)
+            self.pause(until: now + min(max(loss * Self.pauseFactor, Self.pauses.lowerBound), Self.pauses.upperBound))
         }
         (self.turns, self.savedTrips, self.cost) = (0, 0, .zero)
     }

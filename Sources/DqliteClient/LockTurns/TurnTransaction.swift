@@ -24,13 +24,6 @@ final class TurnTransaction: @unchecked Sendable {
     private struct Call: Sendable {
         var request: OutgoingRequest
         let reply: Reply
-
-        /// The SQL if the request is the one with which the client ends the transaction. Unlike a statement of the
-        /// closure, whatever its text, that one accepts no early response (rule 6).
-        var ending: String? {
-            guard let sql = self.request.sql, sql == "COMMIT" || sql == "ROLLBACK" else { return nil }
-            return self.request.envelope?.acceptsEarlyResponse == false ? sql : nil
-        }
     }
 
     /// The time that BEGIN must have left when the closure begins on the copy. If BEGIN failed after that, the
@@ -56,6 +49,8 @@ final class TurnTransaction: @unchecked Sendable {
     private var size: Int = 0
     /// Whether the closure has seen results that the leader has not confirmed.
     private var isUnconfirmed: Bool = false
+    /// Whether the closure has seen any result of the copy.
+    private(set) var hasUsedCopy: Bool = false
 
     init(on session: DqliteConnection, in turns: LockTurns) {
         (self.turns, self.link, self.database) = (turns, session.link, session.database)
@@ -74,7 +69,7 @@ final class TurnTransaction: @unchecked Sendable {
             }
             if request.closedSession != 0 { return self.endTurn(&state) }
             guard case .waiting(let end) = self.phase else { return self.runNext(&state) }
-            if call.ending != nil { return self.move(&state) }
+            if request.ending != nil { return self.move(&state) }
             // Otherwise, the end of BEGIN ends the wait.
             guard let deadline = request.deadline, deadline < end else { return }
             self.link.eventLoop.scheduleTask(deadline: deadline) { [weak self, id = request.id] in self?.expire(id) }
@@ -120,7 +115,7 @@ final class TurnTransaction: @unchecked Sendable {
         if response.index != 0, state.waiting.removeValue(forKey: self.ticket) != nil {
             return LockTurn.begin(response, of: self, &state)
         }
-        // The turn to which the leader has assigned it has not reached it.
+        // The turn to which the leader has assigned it has not reached it. A leader of 0.7.0 never assigns it anew.
         if case .waiting = self.phase { self.move(&state) }
     }
 
@@ -142,13 +137,20 @@ final class TurnTransaction: @unchecked Sendable {
         self.runNext(&state)
     }
 
+    /// Lets a transaction that its turn has not reached wait for the next one.
+    func leaveTurn(_ state: inout LockTurns.State) {
+        guard case .waiting = self.phase else { return }
+        guard state.admitsToTurn(now: self.link.now) else { return self.move(&state) }
+        state.waiting[self.ticket] = self
+    }
+
     private func runNext(_ state: inout LockTurns.State) {
         guard case .onCopy(let turn) = self.phase, !self.isRunning else { return }
         while let call = self.calls.first {
-            if let sql = call.ending { return self.end(with: sql, in: turn, &state) }
+            if let ending = call.request.ending { return self.end(with: ending, in: turn, &state) }
             guard self.statements.count < Self.maximumStatements,
                 self.size + call.request.bytes.readableBytes <= Self.maximumSize,
-                let statement = call.request.envelope.flatMap(ReplayedStatement.init)
+                let statement = call.request.envelope.flatMap({ ReplayedStatement($0.content) })
             else { return turn.end(&state) }
             if call.reply.markSent() {
                 self.isRunning = true
@@ -159,13 +161,15 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     private func ran(_ statement: ReplayedStatement, _ response: CopyResponse?, _ state: inout LockTurns.State) {
-        guard let response, self.accepts(response) else { return self.endTurn(&state) }
+        // The copy has no timeouts, so a late statement fails on its way to the leader.
+        let isLate: Bool = self.calls.first?.request.deadline.map { $0 <= self.link.now } ?? false
+        guard let response, self.accepts(response), !isLate else { return self.endTurn(&state) }
         let call: Call = self.calls.removeFirst()
         var statement: ReplayedStatement = statement
         statement.digest = response.digest
         self.statements.append(statement)
         self.size += call.request.bytes.readableBytes
-        (self.isRunning, self.isUnconfirmed) = (false, true)
+        (self.isRunning, self.isUnconfirmed, self.hasUsedCopy) = (false, true, true)
         state.afterwards { [now = self.link.now] in
             switch response.body {
             case .rows(let rows): call.reply.append(ResultPart(body: rows, wireSize: rows.readableBytes), isLast: true)
@@ -184,14 +188,15 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     /// Sends COMMIT or ROLLBACK with the statements so far.
-    private func end(with sql: String, in turn: LockTurn, _ state: inout LockTurns.State) {
+    private func end(with ending: OutgoingRequest.Ending, in turn: LockTurn, _ state: inout LockTurns.State) {
         var call: Call = self.calls.removeFirst()
-        let replay: ReplayRequest = ReplayRequest(sql: sql, statements: exchange(&self.statements, with: []))
+        let replay: ReplayRequest = ReplayRequest(
+            sql: ending.rawValue, statements: exchange(&self.statements, with: []))
         call.request.changeEnvelope { ($0.anyBody, $0.inTransaction) = (.replay(replay), true) }
         self.link.submit(call.request, reply: call.reply)
         state.counts.replayed += 1
         self.continueOnLeader(&state)
-        turn.endTransaction(keepingChanges: sql == "COMMIT", &state)
+        turn.endTransaction(keepingChanges: ending == .commit, &state)
     }
 
     // MARK: On the leader
@@ -222,7 +227,8 @@ final class TurnTransaction: @unchecked Sendable {
     private func forward(_ call: Call) {
         var call: Call = call
         // A ROLLBACK that found no transaction would pass for the confirmation of what the closure has seen (rule 6).
-        if self.isUnconfirmed, call.ending != nil { call.request.changeEnvelope { $0.inTransaction = true } }
+        if self.isUnconfirmed, call.request.ending != nil { call.request.changeEnvelope { $0.inTransaction = true } }
+        call.request.envelope = nil
         guard call.request.closedSession != 0 else { return self.link.submit(call.request, reply: call.reply) }
         let reply: Reply = .calling { [start = self.link.now, reply = call.reply] result in
             switch result {
@@ -237,14 +243,9 @@ final class TurnTransaction: @unchecked Sendable {
 }
 
 extension OutgoingRequest {
-    /// The envelope in the frame of a request to another process.
-    fileprivate var envelope: Request? {
-        var (frame, decoder) = (self.bytes, EnvelopeDecoder(maximumSize: Requester.maximumRequestSize))
-        return try? decoder.decode(buffer: &frame)?.protobufMessage()
-    }
-
+    /// Replaces the frame, just before the request goes to the leader.
     fileprivate mutating func changeEnvelope(_ change: (inout Request) -> Void) {
-        guard var envelope = self.envelope else { preconditionFailure("the client cannot read its own request") }
+        guard var envelope = self.envelope.take()?.content else { return }
         change(&envelope)
         self.bytes = ByteBuffer()
         self.bytes.writeEnvelope(envelope)

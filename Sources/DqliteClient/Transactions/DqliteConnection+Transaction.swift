@@ -83,8 +83,7 @@ extension DqliteConnection {
         }
         do throws(DqliteError) {
             if let cause { throw cause.with(outcome: state.isInDoubt ? .unknown : .notCommitted) }
-            _ = try await self.send(
-                "COMMIT", with: self.requester(inTransaction: true), options: options, ignoringCancellation: true)
+            try await self.endTransaction(with: .commit, options: options)
         } catch {
             // After some errors, SQLite keeps the transaction open.
             let failure = await self.abandon(state, file, line)
@@ -121,6 +120,16 @@ extension DqliteConnection {
             }
             throw error.with(outcome: .notCommitted).at(file: file, line: line, sql: mode.rawValue)
         }
+    }
+
+    /// Sends COMMIT or ROLLBACK, and waits for its response even if the task is canceled.
+    private func endTransaction(
+        with ending: OutgoingRequest.Ending, options: DqliteCallOptions
+    ) async throws(DqliteError) {
+        var requester: Requester = self.requester(inTransaction: ending == .commit)
+        requester.ending = ending
+        _ = try await self.send(
+            DqliteQuery(unsafeSQL: ending.rawValue), with: requester, options: options, ignoringCancellation: true)
     }
 
     /// Stops the results of a transaction, and rolls it back. Returns the error of ROLLBACK, if any.
@@ -182,7 +191,7 @@ extension DqliteConnection {
     @discardableResult
     func rollBack(file: String, line: Int) async -> DqliteError? {
         do throws(DqliteError) {
-            _ = try await self.send("ROLLBACK", with: self.requester, ignoringCancellation: true)
+            try await self.endTransaction(with: .rollback, options: .defaults)
             return nil
         } catch {
             if !error.findsNoTransaction, error.code != .connectionClosed {

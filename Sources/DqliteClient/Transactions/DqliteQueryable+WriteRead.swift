@@ -19,9 +19,9 @@ extension DqliteQueryable {
     /// A `DqliteDatabase` on a follower runs `body` on its own replica, which saves a round trip for each statement.
     /// The closure continues on the leader, without starting over, if it uses `random()` or a custom function,
     /// collation, or extension, also through a default, an index, or a trigger. The same holds for a PRAGMA, a change
-    /// of the schema, a TEMP table, a nested `read`, a batch, a prepared statement, and large or slow work. The replica
-    /// is not used if the closure has only one statement, or if a commit takes longer than the round trips of its
-    /// statements.
+    /// of the schema, a TEMP table, a nested `read`, a batch, a prepared statement, and large or slow work. The
+    /// follower stops using its replica for a while if that has cost more time than it has saved, for example because
+    /// the closures have only one statement, or a commit takes longer than their round trips.
     ///
     /// The timeout is not a deadline for `body`. With a timeout of one second, the call waits only a second for the
     /// lock, but still commits a closure that takes 4 seconds. If no time is left to run `body` again, the call throws

@@ -17,8 +17,11 @@ struct WriterQueue {
         /// The place of a new request, or `nil` if the request has begun, so that no overload refuses it.
         var place: Backlog.Place?
         var origin: Origin = Origin()
+        /// The deadline that it had before a turn extended it, or `nil` if it is in none.
+        var deadlineBeforeTurn: Instant?
+
         /// Whether its client knows it as a part of another transaction's turn.
-        var isInTurn: Bool = false
+        var isInTurn: Bool { self.deadlineBeforeTurn != nil }
     }
 
     /// A wait that timed out.
@@ -44,7 +47,7 @@ struct WriterQueue {
     private(set) var isHolderInTurn: Bool = false
     var waiters = Queue<Waiter>()
     private var lastTicket: Ticket = 0
-    private(set) var backlog = Backlog()
+    var backlog = Backlog()
     /// The waiters that an overload has removed. Tell their sessions, and empty this list.
     var refused: [Waiter] = []
 

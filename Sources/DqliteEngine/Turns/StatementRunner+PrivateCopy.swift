@@ -50,6 +50,9 @@ extension StatementRunner {
             statementCapacity: limits.statementCacheCapacity)
     }
 
+    /// Whether a statement on a copy may have run without an index. SQLite can compile it again while it runs.
+    var hasLackedCollation: Bool { self.isOnCopy && self.overlay?.connection.authorizer.hasAllowedState == true }
+
     /// Call this just before a statement runs. It does nothing for a session on the leader.
     func prepareCopy(for statement: Statement, on connection: Connection) throws(EngineError) {
         let execution: Execution = self.running

@@ -20,8 +20,12 @@ extension StatementRunner {
         case .begins, .replayed, .refuted: self.awaitsReplay = true
         case .confirmed:
             self.awaitsReplay = false
-            let continues: Bool = execution.script.sql?.isEmpty ?? true
-            if continues { self.database.state.withLock { $0.queue.endTurn(of: self.number) } }
+            guard execution.script.sql?.isEmpty ?? true else { return }
+            let deadline: Instant? = self.database.state.withLock { state in
+                state.queue.endTurn(of: self.number)
+                return state.queue.nextDeadline
+            }
+            if let deadline { self.database.setAlarm(at: deadline) }
         case .replays, .opensCopy, .onCopy, nil: break
         }
     }

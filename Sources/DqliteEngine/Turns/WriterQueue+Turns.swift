@@ -12,6 +12,8 @@ extension WriterQueue {
 
     /// The number of transactions that can follow the first one of a turn.
     private static let maximumTurnLength: Int = 128
+    /// The number of followers with which a turn may raise the capacity enough to end an overload.
+    private static let promisingTurnLength: Int = 8
 
     /// Moves the waiting transactions of the holder's connection to the front.
     ///
@@ -20,6 +22,12 @@ extension WriterQueue {
         of owner: Owner, on connection: ObjectIdentifier?, now: Instant
     ) -> (tickets: [UInt64], wait: Duration)? {
         guard let holder, holder.owner == owner, !self.isHolderInTurn else { return nil }
+        // An overload has no turns, so it would last even if they could serve everybody.
+        if self.backlog.isOverloaded(at: Self.seconds(now)) {
+            let origins = (0..<self.waiters.count).map { self.waiters[$0].origin }
+            let followers: Int = origins.count { $0.connection == connection && $0.ticket != nil }
+            if followers >= Self.promisingTurnLength { self.backlog.endOverloadOnTrial(at: Self.seconds(now)) }
+        }
         var (turn, others): ([Waiter], [Waiter]) = ([], [])
         // An overload refuses those that have waited longest, so a client that passed them would take their share.
         var isOpen: Bool = connection != nil && !self.backlog.isOverloaded(at: Self.seconds(now))
@@ -34,7 +42,8 @@ extension WriterQueue {
                 continue
             }
             // Its closure runs before it gets the lock, and would have to run again if the wait failed.
-            (waiter.isInTurn, waiter.deadline) = (true, max(waiter.deadline, now + .seconds(1)))
+            waiter.deadlineBeforeTurn = waiter.deadlineBeforeTurn ?? waiter.deadline
+            waiter.deadline = max(waiter.deadline, now + .seconds(1))
             turn.append(waiter)
         }
         for waiter in turn + others { self.waiters.append(waiter) }
@@ -48,12 +57,15 @@ extension WriterQueue {
         for waiter in [waiter] + turn.reversed() { self.waiters.prepend(waiter) }
     }
 
-    /// Returns the rest of the holder's turn to their places, because they have not run on their replica. Scripts that
-    /// have begun come first.
+    /// Returns the rest of the holder's turn to their places and deadlines, because they have not run on their replica.
+    /// Each of them can then begin or join another turn. Scripts that have begun come first.
     mutating func endTurn(of owner: Owner) {
         guard self.holder?.owner == owner, self.waiters.first?.isInTurn == true else { return }
         var all: [Waiter] = []
-        while let waiter = self.waiters.popFirst() { all.append(waiter) }
+        while var waiter = self.waiters.popFirst() {
+            waiter.deadline = waiter.deadlineBeforeTurn.take() ?? waiter.deadline
+            all.append(waiter)
+        }
         let (scripts, others): ([Waiter], [Waiter]) = (all.filter { $0.place == nil }, all.filter { $0.place != nil })
         for waiter in scripts + others.sorted(by: { $0.ticket < $1.ticket }) { self.waiters.append(waiter) }
     }

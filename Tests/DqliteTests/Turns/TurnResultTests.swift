@@ -151,6 +151,23 @@ struct TurnResultTests {
         }
     }
 
+    /// SQLite compiles a cached statement again only when it runs.
+    @Test func newIndexWithSuchACollationLetsNoClosureRunTwice() async throws {
+        let reversed = DqliteCollation("reversed", compare: { $0 == $1 ? 0 : $0 > $1 ? -1 : 1 })
+        let schema = "CREATE TABLE t (name, pad); INSERT INTO t (name) VALUES ('a'), ('b')"
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = { $0.node.collations = [reversed] }
+        try await TurnCluster.with(schema, configure: configure) { turns in
+            for expected in ["a", "b"] {
+                let first = await turns.run(1, on: [turns.follower]) { transaction, _ in
+                    try await transaction.value("SELECT name FROM t LIMIT 1", as: String.self)
+                }
+                let name = try first[0].get()
+                #expect(name == expected)
+                try await turns.leader.execute("CREATE INDEX IF NOT EXISTS i ON t (name COLLATE reversed)")
+            }
+        }
+    }
+
     @Test func everythingElseContinuesOnTheLeader() async throws {
         let double = DqliteFunction("double") { (value: Int) in 2 * value }
         let many = "WITH s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 3000)"

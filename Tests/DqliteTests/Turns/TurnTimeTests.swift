@@ -141,6 +141,20 @@ struct TurnTimeTests {
         }
     }
 
+    @Test(.realTime("SQL that takes time")) func statementKeepsItsTimeoutOnTheCopy() async throws {
+        try await TurnCluster.with(Self.schema) { turns in
+            let error = await #expect(throws: DqliteError.self) {
+                try await turns.follower.write { transaction in
+                    _ = try await transaction.numbers()
+                    try await transaction.execute(
+                        "WITH s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 60000) SELECT count(*) FROM s",
+                        options: DqliteCallOptions(timeout: .milliseconds(2)))
+                }
+            }
+            #expect(error?.code == .deadlineExceeded && error?.outcome == .notCommitted)
+        }
+    }
+
     @Test func failoverDuringATurnAppliesEachWriteOnce() async throws {
         try await TurnCluster.with(Self.schema, roundTrip: .milliseconds(4)) { turns in
             let leader = try await turns.cluster.leader()
