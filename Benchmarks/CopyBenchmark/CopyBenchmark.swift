@@ -49,6 +49,8 @@ struct CopyBenchmark {
         let operation: @Sendable () async throws -> Void =
             switch words[0] {
             case "closure": { try await Payment().run(in: database, options: .sharingCommits) }
+            case "mixed":
+                { try await Payment(needsLeader: .random(in: 0..<25) == 0).run(in: database, options: .sharingCommits) }
             case "waiting-closure": { try await Payment().run(in: database, options: .defaults) }
             case "batch": { try await Payment().runBatch(in: database) }
             case "optimistic": { try await Payment().runOptimistically(in: database) }

@@ -6,12 +6,20 @@ struct Payment {
     private let teller = Int.random(in: 1...100)
     private let branch = Int.random(in: 1...10)
     private let delta = Int.random(in: -5000...5000)
+    private let needsLeader: Bool
+
+    /// - Parameter needsLeader: Whether the SELECT calls a function that no follower can run.
+    init(needsLeader: Bool = false) { self.needsLeader = needsLeader }
 
     private var update: DqliteQuery {
         "UPDATE pgbench_accounts SET abalance = abalance + \(self.delta) WHERE aid = \(self.account)"
     }
 
-    private var select: DqliteQuery { "SELECT abalance FROM pgbench_accounts WHERE aid = \(self.account)" }
+    private var select: DqliteQuery {
+        self.needsLeader
+            ? "SELECT abalance FROM pgbench_accounts WHERE aid = \(self.account) AND length(randomblob(16)) > 0"
+            : "SELECT abalance FROM pgbench_accounts WHERE aid = \(self.account)"
+    }
 
     private var rest: [DqliteQuery] {
         [

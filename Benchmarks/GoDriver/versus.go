@@ -26,7 +26,7 @@ type versus struct {
 }
 
 var versusNames = []string{
-	"closures", "batches", "c", "python", "go", "inserts", "uuids", "selects", "tables", "distant",
+	"closures", "batches", "c", "python", "go", "inserts", "uuids", "selects", "tables", "distant", "mixed",
 }
 
 func isSelected(name string) bool {
@@ -41,20 +41,28 @@ func compareWithPostgres(ctx context.Context, copy, folder string) error {
 	}
 	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
 	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
-	if *only != "distant" {
+	if *only != "distant" && *only != "mixed" {
 		if err := withBoth(ctx, copy, folder, 0, (*versus).nearby); err != nil {
 			return err
 		}
 	}
-	if !isSelected("distant") {
+	if !isSelected("distant") && !isSelected("mixed") {
 		return nil
 	}
-	return withBoth(ctx, copy, folder, time.Millisecond, func(v *versus) {
-		v.onAll("Closures on all three instances / pgbench, round trips of 1 ms")
+	return withBoth(ctx, copy, folder, time.Millisecond, (*versus).distant)
+}
+
+func (v *versus) distant() {
+	if isSelected("mixed") {
+		v.onAll("Closures on all three instances, 1 in 25 needs the leader / pgbench, round trips of 1 ms", "mixed")
+		v.compare("The same / none needs the leader", 15, v.allSide("mixed"), v.allSide("closure"))
+	}
+	if isSelected("distant") {
+		v.onAll("Closures on all three instances / pgbench, round trips of 1 ms", "closure")
 		v.inSwift("Batch from a follower / pgbench, round trips of 1 ms", "batch", 0)
 		v.inSwift("Optimistic transaction on a follower / pgbench, round trips of 1 ms", "optimistic", 0)
 		v.compare("The same / the batch", 16, v.swiftSide("optimistic", 16), v.swiftSide("batch", 16))
-	})
+	}
 }
 
 func withBoth(ctx context.Context, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
@@ -86,7 +94,7 @@ func (v *versus) nearby() {
 	if isSelected("closures") {
 		v.inSwift("Closure on the leader / pgbench", "closure", embedded)
 		v.inSwift("The same without group commit", "waiting-closure", embedded)
-		v.onAll("Closures on all three instances / pgbench")
+		v.onAll("Closures on all three instances / pgbench", "closure")
 	}
 	if isSelected("batches") {
 		v.inSwift("Batch from a follower / pgbench", "batch", 0)
@@ -189,10 +197,14 @@ func (v *versus) programSide(nodes *cluster, program string, arguments ...string
 	}
 }
 
-func (v *versus) onAll(title string) {
-	v.compare(title, 15, func() (float64, error) {
-		return v.ours.onAll("closure", func(int) string { return v.ours.source }, v.length)
-	}, func() (float64, error) { return v.theirs.pgbench(v.ctx, 15, v.length) })
+func (v *versus) onAll(title, work string) {
+	v.compare(title, 15, v.allSide(work), func() (float64, error) { return v.theirs.pgbench(v.ctx, 15, v.length) })
+}
+
+func (v *versus) allSide(work string) side {
+	return func() (float64, error) {
+		return v.ours.onAll(work, func(int) string { return v.ours.source }, v.length)
+	}
 }
 
 func (v *versus) inGo(title string, work workload, count int) {
