@@ -314,6 +314,32 @@ import Testing
         #expect(try Self.numbers(session, "SELECT count(*) FROM history") == [1])
     }
 
+    /// To read a page, SQLite may write a changed one, which a large transaction keeps in a file.
+    @Test(arguments: ["SELECT n FROM w WHERE k = 'one'", "UPDATE w SET n = n + 1 WHERE k = 'one'"])
+    func largeTransactionLeavesCallersThread(sql: String) throws {
+        let engine = try TestEngine { $0.memoryPages = 64 }
+        let session = try engine.session()
+        try session.exec("CREATE TABLE w (k TEXT PRIMARY KEY, n INT); INSERT INTO w VALUES ('one', 0)")
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for run in 0..<3 { #expect(try Self.exec(session, sql) == (run == 2)) }
+        _ = try Self.exec(session, "INSERT INTO w VALUES ('two', zeroblob(2000000))")
+        for _ in 0..<4 { #expect(try !Self.exec(session, sql)) }
+        _ = try Self.exec(session, "ROLLBACK; BEGIN IMMEDIATE")
+        for _ in 0..<3 { _ = try Self.exec(session, sql) }
+        #expect(try Self.exec(session, sql))
+    }
+
+    /// EXPLAIN compiles without limits, and only a run shows that the current schema keeps a statement within them.
+    @Test func selectIsExaminedOnlyAfterItHasSucceeded() throws {
+        let engine = try Self.engine(Self.accounts)
+        let session = try engine.session()
+        let sql = "SELECT abs(?) FROM t WHERE a = 1"
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        _ = try Self.exec(session, sql, [.integer(1)])
+        #expect(failure { try Self.exec(session, sql, [.integer(.min)]) }?.message == "integer overflow")
+        for run in 0..<2 { #expect(try Self.exec(session, sql, [.integer(1)]) == (run == 1)) }
+    }
+
     @Test func rowThatGrowsLeavesCallersThread() throws {
         let engine = try Self.engine(Self.accounts)
         let session = try engine.session()

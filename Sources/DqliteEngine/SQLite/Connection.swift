@@ -318,6 +318,14 @@ final class Connection {
     /// has failed because it would have waited or read too many pages.
     func takeWait() -> Bool { rp_connection_take_would_block(self.handle) }
 
+    /// Returns the number of changed pages that SQLite has evicted from its cache since the last reset.
+    @discardableResult
+    func evictedPages(resetting: Bool = false) -> Int {
+        var (pages, highest): (Int32, Int32) = (0, 0)
+        sqlite3_db_status(self.handle, SQLITE_DBSTATUS_CACHE_SPILL, &pages, &highest, resetting ? 1 : 0)
+        return Int(UInt32(bitPattern: pages))
+    }
+
     /// Deletes all content of the database in two transactions. Call this only in the lane, with the write lock, so
     /// that both transactions are in the same batch and other nodes apply them atomically.
     func deleteContent(schemaVersion: Int32) throws(EngineError) {

@@ -58,6 +58,8 @@ extension StatementRunner {
     func passesTrial() throws(EngineError) -> Bool {
         let execution = self.running
         guard let trial = execution.run.statement?.trial, let connection = self.connection else { return true }
+        // To read a page, SQLite may evict a changed one, which a large transaction writes to the disk.
+        guard connection.evictedPages() <= self.configuration.memoryPages / 2 else { return false }
         var parameters = execution.script.parameters
         defer { trial.reset() }
         connection.isBrief = false

@@ -250,10 +250,10 @@ extension StatementRunner {
             try connection.execute("SAVEPOINT \(Self.savepoint)")
             execution.run.hasSavepoint = true
         }
+        if connection.view == .overlay, !connection.isWriting { connection.evictedPages(resetting: true) }
         // EXPLAIN resets the number of changed rows. So examine a write before it runs, unless it reads that number.
-        if connection.view == .overlay, self.holdsWriteLock, !traits.contains(.readsChanges),
-            traits.contains(.changesRows) || traits.isEmpty,
-            !connection.isInAutocommit, !statement.isLong, !execution.context.isBatch
+        if traits.contains(.changesRows), !traits.contains(.readsChanges), !statement.isLong,
+            self.isInWriteTransaction(on: connection)
         {
             statement.examine(on: connection)
         }
@@ -264,6 +264,12 @@ extension StatementRunner {
         connection.authorizer.isVacuuming = traits.contains(.isVacuum)
         connection.authorizer.deniesChanges = !self.holdsWriteLock
         connection.authorizer.hasDeniedChange = false
+    }
+
+    /// Returns `true` if the statement is a part of a transaction that the client has opened, and that may write.
+    private func isInWriteTransaction(on connection: Connection) -> Bool {
+        connection.view == .overlay && self.holdsWriteLock && !connection.isInAutocommit
+            && !self.running.context.isBatch
     }
 
     /// Returns `true` if the first step failed because the statement would have written without the write lock. It has
@@ -330,7 +336,10 @@ extension StatementRunner {
         statement.isLong = connection.progress.end()
         if connection.view == .overlay, connection.takeWait() { statement.isLong = true }
         let traits = statement.traits
-        if connection.view == .committed, !statement.isLong {
+        // EXPLAIN compiles without limits, so examine a read only after it has run with the current schema.
+        if !statement.isLong,
+            connection.view == .committed || traits.isEmpty && self.isInWriteTransaction(on: connection)
+        {
             statement.examine(on: connection)
         }
         if self.holdsSnapshot, statement.readsMoreThanPages(on: connection) { self.snapshot.noteUnrecordedRead() }
