@@ -98,7 +98,9 @@ final class LockTurn: @unchecked Sendable {
     func end(_ state: inout LockTurns.State) {
         guard !exchange(&self.isOver, with: true) else { return }
         self.stopWaiting()
-        state.balance.note(savedTrips: self.savedTrips, cost: self.cost, now: self.eventLoop.now)
+        let now: NIODeadline = self.eventLoop.now
+        let neededLeader: Bool = self.current != nil && now - self.start < Self.timeLimit
+        state.balance.note(savedTrips: self.savedTrips, cost: self.cost, neededLeader: neededLeader, now: now)
         (self.current.take() ?? self.waiting.popFirst() ?? nil)?.move(&state)
         for case let transaction? in exchange(&self.waiting, with: []) { transaction.leaveTurn(&state) }
         state.afterwards { [copy = self.copy.take(), timer = self.timer.take()] in

@@ -20,6 +20,9 @@ struct TurnBalance {
     private var cost: TimeAmount = .zero
     private var pauseEnd: NIODeadline = .distantPast
     private var budget: TimeAmount = .zero
+    /// The budget of the next pause. It doubles while turns keep losing because their closures need the leader. Unlike
+    /// a stall, that does not pass.
+    private var nextBudget: TimeAmount = Self.pauseBudget
 
     /// Returns whether a transaction should take a turn, and counts it if not.
     mutating func admits(now: NIODeadline) -> Bool {
@@ -28,7 +31,7 @@ struct TurnBalance {
         return false
     }
 
-    private mutating func pause(until end: NIODeadline) { (self.pauseEnd, self.budget) = (end, Self.pauseBudget) }
+    private mutating func pause(until end: NIODeadline) { (self.pauseEnd, self.budget) = (end, self.nextBudget) }
 
     /// Records how long the leader has taken to respond to a trivial request.
     mutating func note(roundTrip: TimeAmount) {
@@ -46,15 +49,18 @@ struct TurnBalance {
     /// - Parameters:
     ///   - savedTrips: The number of round trips that its transactions would have needed besides.
     ///   - cost: How long the turn has waited for earlier commits and for the copy.
-    mutating func note(savedTrips: Int, cost: TimeAmount, now: NIODeadline) {
+    ///   - neededLeader: Whether a closure has ended the turn before its time limit.
+    mutating func note(savedTrips: Int, cost: TimeAmount, neededLeader: Bool, now: NIODeadline) {
         (self.turns, self.savedTrips, self.cost) = (
             self.turns + 1, self.savedTrips + Int64(savedTrips), self.cost + cost
         )
         guard let roundTrip else { return }
         let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
         guard self.turns >= Self.sample || loss >= LockTurn.timeLimit else { return }
+        if loss <= .zero || !neededLeader { self.nextBudget = Self.pauseBudget }
         if loss > .zero {
             self.pause(until: now + min(max(loss * Self.pauseFactor, Self.pauses.lowerBound), Self.pauses.upperBound))
+            if neededLeader { self.nextBudget = min(self.nextBudget * 2, Self.pauses.upperBound) }
         }
         (self.turns, self.savedTrips, self.cost) = (0, 0, .zero)
     }
