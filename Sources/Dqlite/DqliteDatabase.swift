@@ -1,5 +1,4 @@
 @_exported public import DqliteClient
-import DqliteEngine
 import DqliteLogging
 @_exported public import DqliteNode
 public import Logging
@@ -58,7 +57,7 @@ public final class DqliteDatabase: Service {
         let newest = node.newestIndex
         self.client = DqliteClient(
             configuration: client, logger: logger, definitions: NodeDefinitions(node: node),
-            writerExecutor: WriterThreads.shared, replica: NodeReplica(node: node)
+            replica: NodeReplica(node: node)
         ) {
             newest.value
         } localNode: { [weak node] address, limits, eventLoop in

@@ -68,7 +68,6 @@ final class LocalTransport: LinkTransport {
 
     var eventLoop: any EventLoop { self.caller.eventLoop }
     var isLocal: Bool { true }
-    var mayRespondAtOnce: Bool { !WriterThreads.isCurrent }
     var isActive: Bool { self.state.withLock { $0.closeReason == nil } }
     var closeFuture: EventLoopFuture<Void> { self.closePromise.futureResult }
     var appliedIndex: UInt64 { self.caller.appliedIndex }
@@ -89,11 +88,6 @@ final class LocalTransport: LinkTransport {
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
-        guard request.isAwaited, request.sessionID != 0 else { return self.admit(request, reply: reply) }
-        WriterThreads.send { self.admit(request, reply: reply) }
-    }
-
-    private func admit(_ request: OutgoingRequest, reply: Reply) {
         guard !reply.isOver, let header = request.header else { return }
         if request.closedSession != 0 { self.fail(with: .sessionIsClosed) { $0.sessionID == request.closedSession } }
         let admission = self.state.withLock { state -> Result<RequestScheduler.Admission, DqliteError> in

@@ -46,10 +46,8 @@ private final class SessionCopy: PrivateCopy {
             as: .onCopy(boundary, time: Int64(clamping: statement.timeMilliseconds)),
             wantsDeclaredTypes: statement.wantsDeclaredTypes)
         context.require(index: 0)
-        WriterThreads.send { [context] in
-            self.run(statement.isQuery ? .querySQL : .execSQL, statement.protobufBytes(), context) {
-                completion($0.map(CopyResponse.init))
-            }
+        self.run(statement.isQuery ? .querySQL : .execSQL, statement.protobufBytes(), context) {
+            completion($0.map(CopyResponse.init))
         }
     }
 

@@ -38,8 +38,6 @@ package struct OutgoingRequest: Sendable {
     package var closedSession: UInt64 = 0
     /// Whether the request closes a session or a statement. A full queue accepts it, because nobody repeats it.
     package var isCleanup = false
-    /// Whether the task waits for the response before it does anything else.
-    package var isAwaited: Bool = false
     /// The SQL, or `nil` if it cannot contain several statements.
     var sql: String?
     /// How the request ends its transaction. A statement of a closure has none, whatever its text.

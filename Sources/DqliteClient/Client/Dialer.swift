@@ -22,8 +22,6 @@ struct Dialer: Sendable {
     private let localNode: LocalDial?
     /// The definitions of the node in this process, or `nil` if there is no such node.
     var ownDefinitions: (any OwnDefinitions)?
-    /// The threads on which that node runs the statements of a task without a switch.
-    var writerExecutor: (any TaskExecutor)?
     var lockTurns: LockTurns?
     /// Replaces TCP in tests.
     private let open: Open?

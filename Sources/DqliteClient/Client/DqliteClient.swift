@@ -78,13 +78,13 @@ public final class DqliteClient: DqliteQueryable {
     /// - Parameter localIndex: Returns the newest entry that a request can have seen on that node.
     package convenience init(
         configuration: DqliteClientConfiguration, logger: Logger, definitions: (any OwnDefinitions)? = nil,
-        writerExecutor: (any TaskExecutor)? = nil, replica: (any OwnReplica)? = nil,
+        replica: (any OwnReplica)? = nil,
         localIndex: @escaping @Sendable () -> UInt64 = { 0 }, localNode: @escaping LocalDial
     ) {
         var dialer = Dialer(
             configuration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger, localNode: localNode,
             floor: ReadFloor(localIndex: localIndex))
-        (dialer.ownDefinitions, dialer.writerExecutor) = (definitions, writerExecutor)
+        dialer.ownDefinitions = definitions
         dialer.lockTurns = replica.map(LockTurns.init)
         self.init(configuration: configuration, dialer: dialer, logger: logger)
     }

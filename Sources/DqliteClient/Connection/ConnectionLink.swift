@@ -96,8 +96,7 @@ final class ConnectionLink: Sendable {
     /// Lets other tasks run from time to time. A task that only reads from a node in the same process may never wait,
     /// so it could otherwise keep a thread forever.
     func yieldIfNeeded() async {
-        guard self.transport.mayRespondAtOnce, self.localCalls.wrappingAdd(1, ordering: .relaxed).newValue % 16 == 0
-        else {
+        guard self.transport.isLocal, self.localCalls.wrappingAdd(1, ordering: .relaxed).newValue % 16 == 0 else {
             return
         }
         await Task.yield()

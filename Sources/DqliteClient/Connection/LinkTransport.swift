@@ -7,8 +7,6 @@ package protocol LinkTransport: Sendable {
     var eventLoop: any EventLoop { get }
     /// Whether the node is in the same process. If so, a response can arrive before ``submit(_:reply:)`` returns.
     var isLocal: Bool { get }
-    /// Whether a response can arrive without a suspension of the current task, which then keeps its thread.
-    var mayRespondAtOnce: Bool { get }
     var isActive: Bool { get }
     var closeFuture: EventLoopFuture<Void> { get }
     /// The index of a recent entry that the node has applied, or zero if none is known.
@@ -31,7 +29,6 @@ package protocol LinkTransport: Sendable {
 
 extension LinkTransport {
     package var lastArrival: NIODeadline? { nil }
-    package var mayRespondAtOnce: Bool { self.isLocal }
 }
 
 /// How current a node's data must be for a read.

@@ -71,8 +71,7 @@ struct Requester: Sendable {
         try await self.negotiating(message, revision) { revision async throws(DqliteError) in
             if Task.isCancelled, !ignoringCancellation { throw DqliteError(.cancelled) }
             let pending = try self.send(
-                message, revision: revision, options: options, deadline: deadline, sql: sql, isAwaited: true,
-                onLate: onLate)
+                message, revision: revision, options: options, deadline: deadline, sql: sql, onLate: onLate)
             return try await pending.value(ignoringCancellation: ignoringCancellation)
         }
     }
@@ -108,11 +107,11 @@ struct Requester: Sendable {
     /// Sends a request that has a single response, without waiting for the response.
     func send<Message: AnyRequestWithResponse>(
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
-        sql: String? = nil, isAwaited: Bool = false, onLate: (@Sendable (Message.Response) -> Void)? = nil
+        sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
         let timeout = self.timeLimit(options)
         var request = try self.makeRequest(message, revision: revision, timeout: timeout, options, deadline: deadline)
-        (request.sql, request.isAwaited) = (sql, isAwaited)
+        request.sql = sql
         if let onLate {
             request.onLate = { response in
                 if let response = try? response.message(as: Message.Response.self) { onLate(response) }
@@ -251,7 +250,7 @@ struct Requester: Sendable {
             message, revision: message.lowestRevision, timeout: timeout, options, deadline: deadline)
         if Task.isCancelled { throw DqliteError(.cancelled) }
         let stream = ResponseStream(id: request.id, link: self.link, mayWrite: Message.mayWrite, reader: ReaderTask())
-        (request.reader, request.isAwaited) = (stream.reader, true)
+        request.reader = stream.reader
         return (request, stream)
     }
 

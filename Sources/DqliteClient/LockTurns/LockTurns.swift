@@ -42,8 +42,7 @@ package final class LockTurns: Sendable {
     /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not pay.
     ///
     /// - Parameter attempts: Only one attempt of a call uses a copy, because the copy may be the cause of its failure.
-    /// - Returns: `true` if it will.
-    func adopt(_ session: DqliteConnection, _ attempts: inout Attempts) -> Bool {
+    func adopt(_ session: DqliteConnection, _ attempts: inout Attempts) {
         let now: NIODeadline = session.link.now
         let isSecondRun: Bool = self.state.withLock { state in
             guard attempts.turn?.hasUsedCopy == true else { return false }
@@ -52,12 +51,11 @@ package final class LockTurns: Sendable {
         }
         guard !isSecondRun, session.opened.has(.turns), attempts.deadline - now >= TurnTransaction.shortestTimeout * 2,
             self.state.withLock({ $0.admitsToTurn(now: now) })
-        else { return false }
+        else { return }
         self.replica.expectTurn(on: session.link.eventLoop)
         let transaction: TurnTransaction = TurnTransaction(on: session, in: self)
         session.turn.withLock { $0 = transaction }
         attempts.turn = transaction
-        return true
     }
 
     func change(_ body: (inout State) -> Void) {

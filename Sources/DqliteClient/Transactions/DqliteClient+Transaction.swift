@@ -61,13 +61,10 @@ extension DqliteClient {
                     return try end?.get()
                 }
                 let isWrite: Bool = mode == .immediate && options.sharesCommits && retry == .ifNotCommitted
-                let writesHere: Bool =
-                    kind == .write
-                    && (session.connection.link.isLocal
-                        || isWrite && self.lockTurns?.adopt(session.connection, &attempts) == true)
-                return try await preferring(writesHere ? self.dialer.writerExecutor : nil) {
-                    try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
+                if kind == .write, isWrite, !session.connection.link.isLocal {
+                    self.lockTurns?.adopt(session.connection, &attempts)
                 }
+                return try await self.transact(mode, retry, options, in: session, &attempts, file, line, body)
             }
         } catch {
             throw error.at(file: file, line: line)

@@ -34,7 +34,7 @@ final class Lane: Job {
             defer { state.isScheduled = true }
             return !state.isScheduled
         }
-        if mustSchedule, !WriterThreads.take(self) { _ = self.pool.submit(self, isOptional: false) }
+        if mustSchedule { _ = self.pool.submit(self, isOptional: false) }
     }
 
     /// Lets the calling thread run the session that holds the write lock, if the lane has nothing to do. This saves two
@@ -88,10 +88,7 @@ final class Lane: Job {
                 return (nil, true)
             }
             if isDone { return }
-            if let session {
-                WriterThreads.releaseTask()
-                session.runOnLane()
-            }
+            session?.runOnLane()
             acceptsTransactions = self.betweenTransactions()
         }
     }

@@ -5,7 +5,7 @@ import NIOCore
 import TestTraits
 import Testing
 
-/// Turns save round trips, and make nothing wait that would not wait without them (rules 85 and 86).
+/// Turns save round trips, and make nothing wait that would not wait without them (rule 86).
 @Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct TurnTimeTests {
     enum Workload: CaseIterable, Sendable {
@@ -187,6 +187,42 @@ struct TurnTimeTests {
             }
             committed.signal()
             #expect(try await second.value)
+        }
+    }
+
+    private actor Shop {
+        private var calls = 0
+
+        private func touch() { self.calls += 1 }
+
+        /// Returns whether the write has ended while another caller of this actor was blocked.
+        func order(in database: DqliteDatabase) async throws -> Bool {
+            let (calling, committed) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+            let block: @Sendable (DispatchSemaphore) -> Bool = { $0.wait(timeout: .now() + 20) == .success }
+            let other = try await database.write { transaction in
+                for _ in 0..<3 {
+                    self.touch()
+                    try await transaction.add(1)
+                }
+                let other = Task.detached {
+                    calling.signal()
+                    await self.touch()
+                    return block(committed)
+                }
+                _ = block(calling)
+                // The other task needs a moment to reach the actor's queue. If it is late, the test proves less.
+                usleep(20_000)
+                try await transaction.add(1)
+                return other
+            }
+            committed.signal()
+            return await other.value
+        }
+    }
+
+    @Test(.realSockets) func statementWaitsForNoOtherTaskOfItsActor() async throws {
+        try await TurnCluster.with(Self.schema) { turns async throws in
+            #expect(try await Shop().order(in: turns.leader))
         }
     }
 
