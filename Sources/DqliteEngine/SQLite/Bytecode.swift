@@ -7,7 +7,7 @@ internal import CDqliteSQLite
 /// example, `Count` reads a whole table, an instruction for a virtual table can run any code, and `a LIKE b` may
 /// compare every part of `a` with every part of `b`.
 enum Bytecode {
-    /// What a brief statement on the overlay does with its row.
+    /// The way in which a brief statement on the overlay uses its row.
     enum Access {
         case insert
         case select
@@ -18,7 +18,7 @@ enum Bytecode {
     ///
     /// Each instruction has to be brief. On the overlay, the program must also have no loop.
     ///
-    /// - Parameter access: What the program may do on the overlay, or `nil` on the committed view.
+    /// - Parameter access: The allowed use of a row on the overlay, or `nil` on the committed view.
     static func isBrief(_ sql: String, as access: Access?, on connection: Connection) -> Bool? {
         let opcodes =
             switch access {

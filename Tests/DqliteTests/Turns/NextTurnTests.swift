@@ -5,7 +5,7 @@ import Synchronization
 import TestTraits
 import Testing
 
-/// What happens to the transactions of a turn that has ended before they began, and to their neighbors (rule 86).
+/// Tests the transactions of a turn that has ended before they began, and their neighbors (rule 86).
 @Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct NextTurnTests {
     private static let schema = "CREATE TABLE t (n); CREATE TABLE hot AS SELECT 0 AS n"
