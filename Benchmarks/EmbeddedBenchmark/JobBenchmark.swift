@@ -19,8 +19,8 @@ struct JobBenchmark {
         var ownProcessor: Double
     }
 
-    private static let failingRows: Int = 10_000
-    private static let jobs: Int = 20
+    private static let failingRows = 10_000
+    private static let jobs = 20
 
     let leader: DqliteDatabase
 

@@ -2,7 +2,7 @@
 /// report them.
 struct DeclaredNames {
     /// Further names are hidden like values.
-    private static let maximumCount: Int = 4096
+    private static let maximumCount = 4096
     /// The keywords after which an expression can begin, and a sign is no subtraction.
     static let operandPrefixes: [StaticString] = [
         "SELECT", "WHERE", "AND", "OR", "NOT", "IS", "CASE", "WHEN", "THEN", "ELSE", "BETWEEN", "LIKE", "ON", "BY",

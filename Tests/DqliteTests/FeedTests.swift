@@ -91,10 +91,10 @@ final class FeedTests: Sendable {
     @Test func subscriberFailsOnlyIfItsEventsMayHaveExpired() async throws {
         let expiry: String =
             "CREATE TRIGGER expiry AFTER INSERT ON event BEGIN DELETE FROM event WHERE id <= new.id - 10; END"
-        let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema + expiry)])
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema + expiry)])
         try await DqliteTestCluster.withDatabases(nodes: 1, migrations: migrations) { cluster in
             let database: DqliteDatabase = try cluster.database(1)
-            let feed: Feed = Feed(database, logger: Copies.logger)
+            let feed = Feed(database, logger: Copies.logger)
             async let _: Void = feed.run()
             @Sendable func follow(_ user: String) async {
                 do { try await self.follow(user, on: feed) } catch {
@@ -128,14 +128,14 @@ final class FeedTests: Sendable {
     @Test(.realTime("two threads at once"))
     func wakeUpCannotOvertakeTheFirstValueOfASubscriber() async throws {
         try await DqliteTestCluster.withDatabases(nodes: 1, migrations: DqliteMigrations([])) { cluster in
-            let feed: Feed = Feed(try cluster.database(1), logger: Copies.logger)
+            let feed = Feed(try cluster.database(1), logger: Copies.logger)
             Thread.detachNewThread {
                 while self.isStalled.load(ordering: .relaxed) {
                     for subscriber in feed.subscribers { subscriber.yield(7) }
                 }
             }
             defer { self.isStalled.store(false, ordering: .relaxed) }
-            var overtaken: Int = 0
+            var overtaken = 0
             for _ in 0..<20_000 where try await feed.changes(in: "inbox").first(where: { _ in true }) != 0 {
                 overtaken += 1
             }

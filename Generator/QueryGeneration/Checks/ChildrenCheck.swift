@@ -26,7 +26,7 @@ struct ChildrenCheck {
     private var rows: [Struct] = []
 
     /// The most arguments that a function can have in every version of SQLite.
-    private static let maximumArguments: Int = 127
+    private static let maximumArguments = 127
 
     init(_ source: Catalog, _ settings: Configuration) { (self.source, self.settings) = (source, settings) }
 

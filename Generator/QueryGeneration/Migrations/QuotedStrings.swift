@@ -9,7 +9,7 @@ struct QuotedStrings {
     private var known: Set<String> = []
 
     /// The most findings for one migration, which may insert thousands of strings in double quotes.
-    private static let limit: Int = 10
+    private static let limit = 10
 
     /// Checks a statement that SQLite has accepted, before it runs.
     mutating func check(_ migration: SQLText, _ tokens: Range<Int>, _ database: Database) {

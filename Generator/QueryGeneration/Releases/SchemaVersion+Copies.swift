@@ -11,7 +11,7 @@ extension SchemaVersion {
         let tables: [Schema.Table] = self.tables.filter { words.contains($0.name.lowercased()) }
         let columns: [Schema.Column] = self.schema.columns
         // The sample value of each column is this number plus its index.
-        let base: Int = 1_234_000
+        let base = 1_234_000
         func migrated(changing changed: Int? = nil, skipping: [StaticString] = []) throws(SQLError) -> Database {
             let database: Database = try .session(on: self.database, settings)
             _ = dqlite_sqlite3_set(database.connection, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)

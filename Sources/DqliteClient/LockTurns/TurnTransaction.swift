@@ -50,7 +50,7 @@ final class TurnTransaction: @unchecked Sendable {
     /// Whether the closure has seen results that the leader has not confirmed.
     private var isUnconfirmed: Bool = false
     /// Whether the closure has seen any result of the copy.
-    private(set) var hasUsedCopy: Bool = false
+    private(set) var hasUsedCopy = false
 
     init(on session: DqliteConnection, in turns: LockTurns) {
         (self.turns, self.link, self.database) = (turns, session.link, session.database)
@@ -190,7 +190,7 @@ final class TurnTransaction: @unchecked Sendable {
     /// Sends COMMIT or ROLLBACK with the statements so far.
     private func end(with ending: OutgoingRequest.Ending, in turn: LockTurn, _ state: inout LockTurns.State) {
         var call: Call = self.calls.removeFirst()
-        let replay: ReplayRequest = ReplayRequest(
+        let replay = ReplayRequest(
             sql: ending.rawValue, statements: exchange(&self.statements, with: []))
         call.request.changeEnvelope { ($0.anyBody, $0.inTransaction) = (.replay(replay), true) }
         self.link.submit(call.request, reply: call.reply)

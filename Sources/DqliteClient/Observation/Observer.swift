@@ -38,9 +38,9 @@ final class Observer<Value> {
     /// The run that knows that the loop is handling a result.
     private var workerRun: WorkerRun?
     /// Whether the digest of a result covers its rows.
-    private var comparesRows: Bool = true
+    private var comparesRows = true
     /// Whether the deadline of ``current(afterChangeOr:)`` has caused its last result, and not a commit.
-    private(set) var wasRefreshed: Bool = false
+    private(set) var wasRefreshed = false
 
     init(_ observation: DqliteObservation<Value>) {
         self.observation = observation

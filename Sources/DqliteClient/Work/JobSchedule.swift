@@ -27,7 +27,7 @@ struct JobSchedule {
         /// The effect of the job that has returned since the last result, and a hash of its row.
         var finished: (effect: Effect, digest: Int)?
         /// The number of consecutive jobs that have made progress without changing the selected values.
-        var repeats: Int = 0
+        var repeats = 0
 
         var isNew: Bool { self.retry == nil && self.finished == nil }
         /// Whether the query has to read past this row.
@@ -35,13 +35,13 @@ struct JobSchedule {
     }
 
     /// The size in bytes up to which a result grows. If all of its rows fail, the rows behind them wait.
-    static let maximumSize: Int = 64 << 20
+    static let maximumSize = 64 << 20
     /// The number of rows up to which a result grows, however large they are.
-    static let guaranteedRows: Int = 1000
+    static let guaranteedRows = 1000
     /// The bytes that a row needs beside its values.
-    private static let rowOverhead: Int = 256
+    private static let rowOverhead = 256
     /// The number of consecutive jobs after which a row that stays due no longer runs at once.
-    private static let longestStreak: Int = 16
+    private static let longestStreak = 16
     /// The shortest time between two searches for retries, so that many retries share one run of the query.
     static let retryDelay: TimeAmount = .milliseconds(250)
 
@@ -49,13 +49,13 @@ struct JobSchedule {
     /// One entry for each row, followed by those of the failed rows that new ones have pushed past the limit.
     private var entries: [Entry] = []
     /// The limit of the query that has returned the rows.
-    private var lastLimit: Int = 1
+    private var lastLimit = 1
     /// The number of rows that fit into ``maximumSize``, if they are as large as those of the last result.
     private var capacity: Int = Self.guaranteedRows
     /// The number of entries that are in the way.
-    private var obstacles: Int = 0
+    private var obstacles = 0
     /// The position of the first new row, or the number of rows if none is new.
-    private var firstNew: Int = 0
+    private var firstNew = 0
     /// The positions of the retries that were due at the last search, with the most urgent one last.
     private var due: [Int] = []
     private var nextSearch: NIODeadline = .distantPast
@@ -66,7 +66,7 @@ struct JobSchedule {
     /// Whether the last job was a retry. However short it was, a new row goes next.
     private var hasRetried: Bool = false
     /// Whether a job has returned since the last result, so that only the next result can tell what became of its row.
-    private(set) var hasFinishedRows: Bool = false
+    private(set) var hasFinishedRows = false
 
     /// The number of rows to read next. It doubles while rows fail, so reading past them costs only their number.
     var limit: Int { min(2 * self.obstacles + 1, self.capacity) }
@@ -90,7 +90,7 @@ struct JobSchedule {
             let waiting: [Entry] = missing.filter { $0.finished == nil && $0.retry?.due ?? now > now }
             self.entries += waiting.prefix(self.capacity)
         }
-        var unchanged: Int = 0
+        var unchanged = 0
         for position in result.indices {
             guard let (effect, digest) = self.entries[position].finished else { continue }
             self.entries[position].finished = nil

@@ -16,7 +16,7 @@ final class RunningJob: Sendable {
 
     /// Runs a job. Returns `true` if its statements have committed changes.
     static func perform(_ body: () async throws -> Void) async rethrows -> Bool {
-        let job: RunningJob = RunningJob()
+        let job = RunningJob()
         defer { job.hasReturned.store(true, ordering: .releasing) }
         try await self.$innermost.bind(job, body)
         return job.hasChanges.load(ordering: .relaxed)

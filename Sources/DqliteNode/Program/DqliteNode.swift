@@ -174,7 +174,7 @@ public final class DqliteNode: Service {
         /// Whether a member has started here.
         var hasRun = false
         /// Whether the last member has ended only so that the next one uses the new ID of its directory.
-        var startsAgain: Bool = false
+        var startsAgain = false
     }
 
     /// Runs a member until the service ends or the member has to stop.

@@ -21,9 +21,9 @@ struct MemberState: Equatable, Sendable {
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
     /// Whether the directory has another ID than this member uses, so that a new member must start.
-    var hasOutdatedID: Bool = false
+    var hasOutdatedID = false
     /// Whether this member has started for that reason.
-    var hasRenewedID: Bool = false
+    var hasRenewedID = false
     /// The reason that counts, if the node has failed.
     var failure: DqliteNodeError?
 

@@ -90,7 +90,7 @@ struct Joining: Sendable {
             if PlantedDefect.current == .keepsIDAfterRemoval { return }
         #endif
         guard self.member.greeter.configuredCluster != nil, !self.member.state.current.hasRenewedID else { return }
-        var isListed: Bool = true
+        var isListed = true
         try await self.untilDone("Cannot join the cluster; retrying") {
             isListed = try await self.members(seeds).response.servers.contains { $0.serverID == self.id }
         }

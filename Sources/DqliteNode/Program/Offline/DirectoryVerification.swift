@@ -23,7 +23,7 @@ package struct DirectoryVerification: Sendable {
     /// The databases that have a problem.
     private(set) var damagedDatabases: [DatabaseKey] = []
     /// Whether the log or a folder is so damaged that a node could start only by giving up its data.
-    private(set) var preventsStart: Bool = false
+    private(set) var preventsStart = false
     private let definitions: Definitions
 
     /// Checks a directory without changing it. Blocks on disk I/O.

@@ -88,7 +88,7 @@ package final class Greeter: Sendable {
     /// The minimum time between two logged errors about the same address.
     private static let logInterval = Duration.seconds(60)
     private static let maximumLogged = 256
-    private static let maximumCopies: Int = 8
+    private static let maximumCopies = 8
 
     /// - Parameter cluster: The cluster of this node if it already has a configuration. Otherwise, `nil`.
     package init(

@@ -66,7 +66,7 @@ final class PeerLink: @unchecked Sendable {
     private let lastFailure = Mutex<String?>(nil)
     private let lastGreeting: Mutex<PeerHello?> = Mutex(nil)
     /// Whether the link is greeting the node at the address that it has named.
-    private var isChecking: Bool = false
+    private var isChecking = false
     /// The number of frames that were passed to `write(_:)` since the connection was last writable.
     private var surplus = 0
 
