@@ -2,8 +2,8 @@
 
 Usage: run.py DQLITE [PYTHON]
 
-With PYTHON, an interpreter that has the packages of requirements.txt, it runs the long tests instead: the drivers on PyPI,
-the example in Go, and a fault before each request of the examples.
+With PYTHON, an interpreter that has the packages of requirements.txt, it runs the long tests instead: the drivers on
+PyPI, the example in Go, and a fault before each request of the examples.
 """
 
 import contextlib

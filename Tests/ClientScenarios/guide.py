@@ -150,7 +150,7 @@ class Trial:
                 # An election can make a transfer fail.
                 wait_until(lambda: self.command("transfer").returncode == 0)
             for name in held:
-                self.sql(name, "BEGIN IMMEDIATE; INSERT INTO sale VALUES (2, 1); UPDATE item SET stock = stock - 1; END")
+                self.sql(name, "BEGIN; INSERT INTO sale VALUES (2, 1); UPDATE item SET stock = stock - 1; END")
             for link, _ in running.values():
                 link.release()
             for name, (_, process) in running.items():
