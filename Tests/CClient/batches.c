@@ -69,6 +69,29 @@ static void old_leader_is_named_as_the_reason(dqlite_client *client, dqlite_clie
     CHECK(integer(client, "SELECT balance FROM account WHERE id = 2") == 0);
 }
 
+static int drop_index(void *context) {
+    dqlite_client *client = context;
+    if (dqlite_client_transaction_state(client) == DQLITE_CLIENT_NO_TRANSACTION) return 0;
+    OK(dqlite_client_exec(client, "DROP INDEX names"));
+    OK(dqlite_client_commit(client));
+    return 0;
+}
+
+static void plan_is_that_of_the_batch(dqlite_client *client, dqlite_client_batch *batch, const char *addresses) {
+    OK(dqlite_client_exec(client, "CREATE INDEX names ON account (name)"));
+    dqlite_client_batch_clear(batch);
+    add(client, batch, "EXPLAIN QUERY PLAN SELECT * FROM account WHERE name = 'payer'", DQLITE_CLIENT_ANY_CHANGES);
+    add(client, batch, "UPDATE account SET balance = balance", DQLITE_CLIENT_ANY_CHANGES);
+    dqlite_client *other = open_patiently(addresses, "batches");
+    CHECK(dqlite_client_begin(other, DQLITE_CLIENT_IMMEDIATE) == DQLITE_CLIENT_OK);
+    // The hook runs while the batch waits for the lock.
+    dqlite_client_set_interrupt_hook(client, drop_index, other);
+    OK(dqlite_client_batch_run(batch));
+    dqlite_client_set_interrupt_hook(client, NULL, NULL);
+    CHECK(strcmp(dqlite_client_column_text(dqlite_client_batch_row(batch, 0, 0), 3), "SCAN account") == 0);
+    dqlite_client_close(other);
+}
+
 void test_batches(const char *addresses) {
     dqlite_client *client = open_patiently(addresses, "batches");
     OK(dqlite_client_exec(
@@ -82,6 +105,7 @@ void test_batches(const char *addresses) {
         RUN(batch_is_all_or_nothing, client, batch);
         RUN(failed_batch_leaves_its_transaction_open, client, batch);
         RUN(results_may_exceed_the_window, client, batch);
+        if (!has_old_nodes()) RUN(plan_is_that_of_the_batch, client, batch, addresses);
     }
     RUN(unbound_statement_is_not_added, client, batch);
     dqlite_client_close(client);

@@ -59,6 +59,12 @@ extension StatementRunner {
             case .ready:
                 if let place = self.place(from: thread) { return .moves(place) }
                 if case .callerInLane = thread, try !self.passesTrial() { return .moves(.lane) }
+                // SQLite never compiles EXPLAIN again, and the schema can have changed while a batch awaited the lock.
+                if self.batchNeedsWriteLock, !execution.run.wasCompiledAgain,
+                    self.current.statement.traits.contains(.isExplain)
+                {
+                    return try self.compileAndRunAgain(at: thread)
+                }
                 if self.holdsWriteLock { try self.beginWrite() }
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
