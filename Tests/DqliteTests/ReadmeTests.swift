@@ -6,12 +6,12 @@ import Testing
 
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ReadmeTests {
-    /// `scripts/test-start` compiles the code of docs/start.md.
+    /// `scripts/test-start` compiles the code of docs/start.md, and `scripts/test-python` runs that in Python.
     @Test func allCodeIsCompiled() throws {
         let files = ["Tests/DqliteTests/ReadmeClient.swift", "schema/dqlite/client.proto", "docs/start.md"]
         let page = DocumentationPage(
             text: try DocumentationPage.read("README.md").replacing("import Dqlite\n", with: ""))
-        #expect(Set(page.examples.map(\.language)) == ["sh", "swift", "sql", "proto"])
+        #expect(Set(page.examples.map(\.language)) == ["sh", "swift", "sql", "proto", "python"])
         #expect(try page.examples(in: ["swift", "sql", "proto"], missingFrom: files) == [])
     }
 

@@ -90,6 +90,26 @@ struct ProcedureTests {
         }
     }
 
+    @Test func movesNode() async throws {
+        try await PrintedCluster.with { cluster in
+            try cluster.start(1, 2, 3)
+            try await cluster.fill()
+            cluster.stop(3)
+            try FileManager.default.copyItem(atPath: cluster.directory(3), toPath: cluster.directory(4))
+            try cluster.start(
+                4,
+                "dqlite node --address 10.0.0.4:9001 --members 10.0.0.1:9001,10.0.0.2:9001,10.0.0.4:9001"
+                    + Self.options)
+            try await cluster.wait {
+                try await cluster.attempt("dqlite status --strict --members 10.0.0.4:9001").status == 0
+            }
+            #expect(try await cluster.status().voters == Set([1, 2, 4].map(cluster.address)))
+            #expect(cluster.hasLogged("A member has a new address"))
+            cluster.stop(1, with: SIGKILL)
+            try await cluster.checkData()
+        }
+    }
+
     @Test func replacesDeadMachineAndRefusesToLoseMajority() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, 2, 3)
