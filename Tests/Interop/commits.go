@@ -40,6 +40,7 @@ var commitChecks = []check{
 			{"savepoint", script("SAVEPOINT s; " + badBook + "; RELEASE s"), foreignKey},
 			{"missing semicolon", script("BEGIN; " + badBook + " COMMIT"), `near "COMMIT": syntax error`},
 			{"misspelled", script("BEGIN; " + badBook + "; COMIT"), `near "COMIT": syntax error`},
+			{"two mistakes", script("BEGIN; INSERT INTO review VALUES (7); " + badBook + " COMMIT"), foreignKey},
 			{"rehearsal", script("BEGIN; INSERT INTO review VALUES (7); ROLLBACK"), foreignKey},
 			{"open quote", script("BEGIN; " + badBook + "; SELECT '; COMMIT;"), `unrecognized token: "'; COMMIT;"`},
 		} {
@@ -86,6 +87,16 @@ var commitChecks = []check{
 		db := t.open("commits.db")
 		defer db.Close()
 		equal(t, "authors", t.scalar(db, "SELECT count(*) FROM author"), int64(0))
+	}},
+	{"a script's last statement can be corrected", func(t *T) {
+		t.library().Close()
+		conn, done := t.conn("commits.db")
+		defer done()
+		_, err := conn.ExecContext(t.context(), "BEGIN IMMEDIATE; INSERT INTO review VALUES (7); -- The end")
+		t.fails("INSERT", err, 787, "FOREIGN KEY")
+		t.exec(conn, "INSERT INTO author VALUES (7)")
+		t.exec(conn, "COMMIT")
+		equal(t, "authors", t.scalar(conn, "SELECT count(*) FROM author"), int64(1))
 	}},
 	{"a transaction of the program's own SQL can be corrected", func(t *T) {
 		conn, done := t.refusedCommit("BEGIN IMMEDIATE")

@@ -60,16 +60,11 @@ extension Execution {
         self.kind == .execSQL && self.script.sql?.elementsEqual(sql.utf8) == true
     }
 
-    /// Whether the statement that has failed, or a later one, could have ended the transaction.
+    /// Whether the statement that has failed, or a later one, could have ended the transaction. Only SQLite knows what
+    /// a text means, so this is `true` if any of it has not been compiled.
     fileprivate var mayEndTransactionLater: Bool {
-        // Nobody knows what a text means that SQLite cannot compile. For example, a semicolon may be missing.
         if case .compile = self.stage { return true }
-        guard let rest = self.script.sql?[self.script.offset...] else { return false }
-        return SQLTransactionStep.all(in: String(decoding: rest, as: UTF8.self)).contains { step in
-            switch step {
-            case .commit, .rollback, .release: true
-            case .begin, .write, .savepoint, .rollbackTo: false
-            }
-        }
+        guard let statement = self.run.statement, !statement.traits.contains(.isTransactionControl) else { return true }
+        return self.script.sql.map { !SQLText.isBlank($0, from: self.rest.offset) } ?? false
     }
 }
