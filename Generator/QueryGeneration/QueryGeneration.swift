@@ -88,7 +88,7 @@ package struct QueryGeneration: Sendable {
         database.define(settings, &log)
         var runner = MigrationRunner(database, computingRows: computingRows)
         runner.losses.accepted = settings.dropped
-        runner.accepted = settings.accepted.map(\.text)
+        runner.accepted = settings.accepted
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
         (self.log, database.computesRows) = (log, false)

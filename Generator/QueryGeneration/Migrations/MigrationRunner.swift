@@ -9,8 +9,8 @@ struct MigrationRunner {
     var limits = MigrationLimits()
     var losses: RebuildLosses = RebuildLosses()
     private var strings = QuotedStrings()
-    /// The text of each line `accept:`.
-    var accepted: [String] = []
+    /// The lines `accept:`.
+    var accepted: [SourceFile.Word] = []
 
     /// A migration, as the generated program contains it.
     struct Migration {

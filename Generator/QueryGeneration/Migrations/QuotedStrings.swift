@@ -46,11 +46,11 @@ struct QuotedStrings {
     }
 
     /// Warns about the findings of a migration, which may have been applied, unless a line `accept:` names it.
-    static func report(_ found: [Mistake], of file: MigrationFile, accepted: [String], _ diagnostics: inout Diagnostics)
-    {
-        func folded(_ line: String) -> String { line.lowercased().filter { !" \"".contains($0) } }
+    static func report(
+        _ found: [Mistake], of file: MigrationFile, accepted: [SourceFile.Word], _ diagnostics: inout Diagnostics
+    ) {
         let key: String = file.name + " quoted"
-        guard !accepted.contains(where: { folded($0) == folded(key) }) else { return }
+        guard !accepted.contains(where: { ReleaseCheck.accepts($0, key) }) else { return }
         for mistake in found {
             diagnostics.warning(
                 file.source, mistake.offset,

@@ -151,7 +151,8 @@ struct ReleaseCheck {
         )
     }
 
-    private static func accepts(_ line: SourceFile.Word, _ key: String) -> Bool {
+    /// Returns `true` if a line `accept:` covers the finding with this key.
+    static func accepts(_ line: SourceFile.Word, _ key: String) -> Bool {
         let texts: [String] = [line.text, key].map { $0.lowercased().filter { !" \"".contains($0) } }
         // A line with a table covers its columns.
         return texts[0] == texts[1] || key.contains(" copy ") && texts[1].hasPrefix(texts[0] + ".")
