@@ -117,16 +117,21 @@ struct CompressedBackupTests {
         }
     }
 
+    /// Backs up a small database, and returns the newest round.
+    private static func storeRound(at site: BackupSite) async throws -> (name: String, object: StoredObject) {
+        try await site.withCluster(nodes: 1) { cluster, client in
+            try await client.execute("CREATE TABLE t AS SELECT 1")
+            try await cluster.waitForBackup()
+        }
+        let name: String = try #require(try await site.objects(in: "rounds").last)
+        return (name, try StoredObject(bytes: try #require(try await site.base.get(name))))
+    }
+
     /// The checksums are right, as after a fault in the leader's memory.
     @Test(arguments: ["garbage", "cut", "longer", "shorter", "huge", "sizes"])
     func wrongBlockIsDamage(kind: String) async throws {
         try await BackupSite.with { site in
-            try await site.withCluster(nodes: 1) { cluster, client in
-                try await client.execute("CREATE TABLE t AS SELECT 1")
-                try await cluster.waitForBackup()
-            }
-            let name: String = try #require(try await site.objects(in: "rounds").last)
-            let object = try StoredObject(bytes: try #require(try await site.base.get(name)))
+            let (name, object) = try await Self.storeRound(at: site)
             let zlib: Zlib = try #require(Zlib(names: site.settings.zlibNames))
             var (content, block): (BackupObject, [UInt8]) = (object.content, object.rest ?? [])
             switch kind {
@@ -153,12 +158,7 @@ struct CompressedBackupTests {
     /// Memory for each of the claimed pages would be 20 GB.
     @Test func wrongSizeOfADatabaseIsAnError() async throws {
         try await BackupSite.with { site in
-            try await site.withCluster(nodes: 1) { cluster, client in
-                try await client.execute("CREATE TABLE t AS SELECT 1")
-                try await cluster.waitForBackup()
-            }
-            let name: String = try #require(try await site.objects(in: "rounds").last)
-            let object = try StoredObject(bytes: try #require(try await site.base.get(name)))
+            let (name, object) = try await Self.storeRound(at: site)
             var content: BackupObject = object.content
             (content.databases[0].pageCount, content.databases[0].changedPages) = (4_000_000_000, .max)
             try await site.base.put(name, bytes: StoredObject.bytes(of: content, rest: object.rest ?? []))
