@@ -226,7 +226,7 @@ final class PeerLink: @unchecked Sendable {
     /// Connects to the first address at which the other node responds.
     ///
     /// Any failure leads to the next address, because anything can listen at an old one (rule 51). If the node was only
-    /// slow, a copy of it at the next address gains no more than if the node were down.
+    /// slow, the link may reach a copy of it there. That can also happen while the node is down, so it is no new risk.
     private func connect(to addresses: ArraySlice<String>) {
         guard let address = addresses.first else { return self.failed(PeerClientError.closed) }
         self.address = address
