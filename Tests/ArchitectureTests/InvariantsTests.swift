@@ -2,42 +2,49 @@ import Foundation
 import TestTraits
 import Testing
 
-/// Comments cite rules by number, and two pages name the code and the tests of each rule. These tests fail if such a
+/// Comments cite rules by number, and one page names the code and the tests of each rule. These tests fail if such a
 /// reference becomes invalid.
 @Suite(.exclusive) struct InvariantsTests {
-    private struct Page {
-        let rules: [Substring]
-        /// The names that the page links to, with the paths of their files.
-        let links: [(name: Substring, path: Substring)]
+    /// The page without the definitions of its links.
+    private let text: String
+    /// The names that the page links to, with the paths of their files.
+    private let links: [(name: Substring, path: Substring)]
+    private let numbers: [Int]
 
-        init(_ path: String) throws {
-            let page = try Repository.text(of: path)
-            let definition = /(?m)^\[`(.+)`\]: \.\.\/(.+)$/
-            self.links = page.matches(of: definition).map { ($0.1, $0.2) }
-            self.rules = page.replacing(definition, with: "").split(separator: "\n### ").dropFirst().map { $0 }
-        }
-
-        var numbers: [Int] { self.rules.compactMap { Int($0.prefix { $0 != "." }) } }
+    init() throws {
+        let page = try Repository.text(of: "docs/invariants.md")
+        let definition = /(?m)^\[`(.+)`\]: \.\.\/(.+)$/
+        self.links = page.matches(of: definition).map { ($0.1, $0.2) }
+        self.text = page.replacing(definition, with: "")
+        self.numbers = Self.rules(in: self.text[...]).compactMap(Self.number(of:))
     }
 
-    private let pages: [Page]
+    private static func rules(in text: Substring) -> [Substring] { Array(text.split(separator: "\n### ").dropFirst()) }
 
-    init() throws { self.pages = try [Page("docs/invariants.md"), Page("docs/progress.md")] }
-
-    private var numbers: [Int] { self.pages.flatMap(\.numbers) }
+    private static func number(of rule: Substring) -> Int? { Int(rule.prefix { $0 != "." }) }
 
     @Test func rulesAreNumberedAndNameTheirCodeAndTests() {
-        #expect(self.numbers.count >= 36 && Set(self.numbers).count == self.numbers.count)
-        for page in self.pages {
-            #expect(page.numbers == page.numbers.sorted() && page.numbers.count == page.rules.count)
-            let names = Set(page.links.map(\.name))
-            var used: Set<Substring> = []
-            for rule in page.rules {
-                let text = rule.split(whereSeparator: \.isWhitespace).joined(separator: " ")
-                #expect(text.contains("Enforced by [`") && text.contains("Tested by [`"), "\(text)")
-                used.formUnion(rule.matches(of: /\[`([^`]+)`\]/).map(\.1))
-            }
-            #expect(used == names)
+        let rules = Self.rules(in: self.text[...])
+        #expect(rules.count >= 36 && Set(self.numbers).count == rules.count)
+        var used: Set<Substring> = []
+        for rule in rules {
+            let text = rule.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+            #expect(text.contains("Enforced by [`") && text.contains("Tested by [`"), "\(text)")
+            used.formUnion(rule.matches(of: /\[`([^`]+)`\]/).map(\.1))
+        }
+        #expect(used == Set(self.links.map(\.name)))
+    }
+
+    @Test func contentsListTheRulesOfEachSubsystem() throws {
+        let sections: [Substring] = self.text.split(separator: "\n## ")
+        let rows: [Substring] = sections[0].split(separator: "\n").filter { $0.hasPrefix("| [") }
+        try #require(!rows.isEmpty && rows.count == sections.count - 1)
+        for (row, section) in zip(rows, sections.dropFirst()) {
+            let heading = section.prefix { $0 != "\n" }
+            let numbers = Self.rules(in: section).compactMap(Self.number(of:))
+            let list = numbers.map { "\($0)" }.joined(separator: ", ")
+            #expect(numbers == numbers.sorted())
+            #expect(row.hasPrefix("| [\(heading)]") && row.hasSuffix(" | \(list) |"), "\(heading): \(list)")
         }
     }
 
@@ -56,7 +63,7 @@ import Testing
     }
 
     @Test func linkedFilesDeclareTheirNames() throws {
-        for (name, path) in self.pages.flatMap(\.links) {
+        for (name, path) in self.links {
             let text = try #require(try? Repository.text(of: String(path)), "\(name) links to \(path)")
             let parts = name.split { $0 == "." || $0 == "/" }
             let pattern =

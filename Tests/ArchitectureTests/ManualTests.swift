@@ -4,7 +4,7 @@ import Testing
 
 /// Checks the layout of the manual, and its links.
 @Suite(.exclusive) struct ManualTests {
-    private static let forContributors = ["architecture", "invariants", "progress", "testing", "changing-the-protocol"]
+    private static let forContributors = ["architecture", "invariants", "testing", "changing-the-protocol"]
 
     private static func pages() throws -> [String] {
         try FileManager.default.contentsOfDirectory(atPath: Repository.root + "/docs").sorted().map { "docs/" + $0 }
