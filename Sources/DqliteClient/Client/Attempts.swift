@@ -57,8 +57,10 @@ extension DqliteClient {
                 try attempts.run?.checkIsOwn(leader)
                 let lease = try await leader.lease(
                     for: use, in: database ?? self.openedDatabase, until: attempts.deadline)
-                // A session keeps its turn for as long as its lease exists.
-                defer { if use == .read || use == .write { lease.endTurn() } else { withExtendedLifetime(lease) {} } }
+                // A session keeps its permits for as long as its lease exists.
+                defer {
+                    if use == .read || use == .write { lease.releasePermits() } else { withExtendedLifetime(lease) {} }
+                }
                 if let value = try await send(lease, &attempts) { return value }
             } catch {
                 self.note(error, leader)

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Decides when the calls of all databases may use the connections to a leader.
 ///
-/// Each database has its own turns, and can have one of the shared ones even if other databases use all that they may.
-/// The calls that wait for a write lock therefore do not stop other databases.
+/// Each database has its own permits, and can have one of the shared ones even if other databases use all that they
+/// may. The calls that wait for a write lock therefore do not stop other databases.
 final class CallLimits: Sendable {
     /// The purpose of a call.
     enum Use {
@@ -16,31 +16,32 @@ final class CallLimits: Sendable {
         case deferredSession
     }
 
-    /// The turns that a call has.
+    /// The permits that a call has.
     struct Ticket {
-        /// The turn among the calls of its database.
-        fileprivate var own: Turns?
-        /// The turn among the calls of all databases.
-        fileprivate var shared: (turns: Turns, share: Turns.Share)?
+        /// The permit among the calls of its database.
+        fileprivate var own: CallSemaphore?
+        /// The permit among the calls of all databases.
+        fileprivate var shared: (semaphore: CallSemaphore, share: CallSemaphore.Share)?
 
         /// Lets the next call of the database run.
         mutating func releaseOwn() { self.own.take()?.release() }
 
         mutating func release() {
             self.releaseOwn()
-            if let (turns, share) = self.shared.take() { turns.release(share) }
+            if let (semaphore, share) = self.shared.take() { semaphore.release(share) }
         }
     }
 
     private final class Database: Sendable {
-        let reads: Turns
-        let writes: Turns
-        let requests = Turns.Share()
-        let sessions = Turns.Share()
+        let reads: CallSemaphore
+        let writes: CallSemaphore
+        let requests = CallSemaphore.Share()
+        let sessions = CallSemaphore.Share()
 
         init(limit: Int, eventLoop: any EventLoop) {
-            self.reads = Turns(limit: limit, eventLoop: eventLoop)
-            self.writes = Turns(limit: limit, isHeldByClosures: true, eventLoop: eventLoop, timeout: .writeLockIsHeld)
+            self.reads = CallSemaphore(limit: limit, eventLoop: eventLoop)
+            self.writes = CallSemaphore(
+                limit: limit, isHeldByClosures: true, eventLoop: eventLoop, timeout: .writeLockIsHeld)
         }
 
         var isIdle: Bool { self.reads.isIdle && self.writes.isIdle && self.sessions.isIdle }
@@ -66,8 +67,8 @@ final class CallLimits: Sendable {
 
     private let eventLoop: any EventLoop
     private let requestsPerDatabase: Int
-    private let requests: Turns
-    private let sessions: Turns
+    private let requests: CallSemaphore
+    private let sessions: CallSemaphore
     private let state = Mutex(State())
 
     init(for link: ConnectionLink, _ configuration: DqliteConnectionConfiguration) {
@@ -75,10 +76,11 @@ final class CallLimits: Sendable {
         self.eventLoop = link.eventLoop
         self.requestsPerDatabase = max(1, min(Self.maximumRequests, configuration.maximumQueuedRequests / 4))
         let requests = max(2, configuration.maximumQueuedRequests / 2)
-        self.requests = Turns(limit: requests, reserve: min(Self.reserve, requests / 8), eventLoop: link.eventLoop)
-        self.sessions = Turns(
+        self.requests = CallSemaphore(
+            limit: requests, reserve: min(Self.reserve, requests / 8), eventLoop: link.eventLoop)
+        self.sessions = CallSemaphore(
             limit: link.isLocal ? Self.maximumLocalSessions : remoteSessions,
-            reserve: Self.reserve - Turns.nestedTurns, isHeldByClosures: true, eventLoop: link.eventLoop)
+            reserve: Self.reserve - CallSemaphore.nestedPermits, isHeldByClosures: true, eventLoop: link.eventLoop)
     }
 
     /// Waits until a call may run. Release the ticket afterwards.
@@ -102,7 +104,7 @@ final class CallLimits: Sendable {
         return ticket
     }
 
-    /// The number of databases whose turns are kept.
+    /// The number of databases whose semaphores are kept.
     var databaseCount: Int { self.state.withLock { $0.databases.count } }
 
     private func database(named name: String) throws(DqliteError) -> Database {
@@ -125,8 +127,8 @@ final class CallLimits: Sendable {
             state.closeReason = error
             return state.databases.values
         }
-        for turns in databases.flatMap({ [$0.reads, $0.writes] }) + [self.requests, self.sessions] {
-            turns.close(error)
+        for semaphore in databases.flatMap({ [$0.reads, $0.writes] }) + [self.requests, self.sessions] {
+            semaphore.close(error)
         }
     }
 }

@@ -15,9 +15,9 @@ import Synchronization
 /// The client works only while ``run()`` runs, as a service or in a task group.
 /// ``withClient(configuration:eventLoopGroup:logger:_:)`` runs it for you.
 ///
-/// Calls wait for their turn, and continue through changes of the leader, until they time out. If the response to a
-/// write is lost, the client asks the leader for it, and runs the write again only if it was certainly not committed.
-/// ``DqliteError/Outcome-swift.enum`` lists the cases in which the client cannot tell.
+/// Calls wait for other calls if too many are running, and continue through changes of the leader, until they time out.
+/// If the response to a write is lost, the client asks the leader for it, and runs the write again only if it was
+/// certainly not committed. ``DqliteError/Outcome-swift.enum`` lists the cases in which the client cannot tell.
 public final class DqliteClient: DqliteQueryable {
     let configuration: DqliteClientConfiguration
     let dialer: Dialer
@@ -316,7 +316,7 @@ public final class DqliteClient: DqliteQueryable {
         defer { withExtendedLifetime(session) {} }
         self.readers.writes.beginSession(in: self.configuration.database)
         defer { self.readers.writes.endSession(in: self.configuration.database) }
-        let result = await Turns.holding { try await body(session.connection) }
+        let result = await CallSemaphore.holding { try await body(session.connection) }
         if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
         return try await session.connection.close(after: result, file, line)
     }

@@ -37,7 +37,7 @@ final class MemberConnection: Sendable {
         }
 
         /// Lets the next call run. A result keeps only its lease, so that it holds up nothing while it is not read.
-        func endTurn() { self.ticket.withLock { $0.release() } }
+        func releasePermits() { self.ticket.withLock { $0.release() } }
 
         /// Records that the session no longer waits for the write lock.
         func endWait() { self.ticket.withLock { $0.releaseOwn() } }
@@ -70,7 +70,7 @@ final class MemberConnection: Sendable {
         }
 
         deinit {
-            self.endTurn()
+            self.releasePermits()
             if self.hasState.load(ordering: .relaxed) { self.leader.discard(self.connection) }
             self.leader.release(self.connection)
         }
@@ -119,8 +119,8 @@ final class MemberConnection: Sendable {
     /// Whether requests are in flight, or sessions are open.
     var isBusy: Bool { self.state.withLock { $0.users > 0 } }
 
-    /// Waits for a turn, and returns a connection for one request, or a new session. The caller must close a session's
-    /// connection before releasing the lease.
+    /// Waits for the permits of a call, and returns a connection for one request, or a new session. The caller must
+    /// close a session's connection before releasing the lease.
     func lease(
         for use: CallLimits.Use, in database: String, until deadline: NIODeadline
     ) async throws(DqliteError) -> Lease {

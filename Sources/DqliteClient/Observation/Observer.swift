@@ -166,10 +166,10 @@ final class Observer<Value> {
     /// Runs the closure on a new snapshot, and asks the node to report the next change.
     private func run(after failures: Int, evenIfEqual: Bool) async throws -> (Value, DqliteSnapshot.Summary) {
         let isNew = self.session == nil
-        // Look for the leader before taking a turn.
+        // Look for the leader before taking a permit.
         let address = try await self.interruptible { () throws(DqliteError) in try await self.member(after: failures) }
         let readers = self.client.readers
-        try await self.takeTurn()
+        try await self.takePermit()
         defer { readers.evaluations.release(in: self.database) }
         let session = try await self.interruptible { () throws(DqliteError) in try await self.session(on: address) }
         // A new session may be on another node, so its first snapshot includes every committed entry.
@@ -182,7 +182,7 @@ final class Observer<Value> {
             client.awaitsDefinition($0)
         }
         let start = self.client.now
-        let result = await Turns.holding {
+        let result = await CallSemaphore.holding {
             // The node collects changes from the first query on. A commit just before it could have a row that the
             // parameters exclude, because the closure has computed them earlier still.
             if !self.observation.hasFixedQueries {
@@ -224,7 +224,7 @@ final class Observer<Value> {
     }
 
     /// Only the first result has a timeout. A commit that wakes many live queries must not end some of them.
-    private func takeTurn() async throws(DqliteError) {
+    private func takePermit() async throws(DqliteError) {
         let configuration = self.client.configuration
         let timeout = TimeAmount(clamping: self.observation.options.timeout ?? configuration.callTimeout)
         do throws(DqliteError) {
@@ -246,11 +246,11 @@ final class Observer<Value> {
         return session
     }
 
-    /// Returns the member of the session. For a new one, the member for local reads and the leader take turns.
+    /// Returns the member of the session. For a new one, the member for local reads and the leader alternate.
     private func member(after failures: Int) async throws(DqliteError) -> DqliteAddress {
         if let session = self.session { return session.address }
         let timeout = TimeAmount(clamping: self.client.readers.livenessTimeout)
-        if !Self.isLeadersTurn(after: failures) {
+        if !Self.triesLeader(after: failures) {
             // During an election, no member can confirm its data. If the wait fails, the member reports the error.
             if failures > 0 { _ = try? await self.client.board.leader(until: self.client.now + timeout) }
             if let address = self.client.readers.address() { return address }
@@ -258,14 +258,14 @@ final class Observer<Value> {
         return try await self.client.board.leader(until: self.client.now + timeout).address
     }
 
-    private static func isLeadersTurn(after failures: Int) -> Bool { failures > 0 && failures.isMultiple(of: 2) }
+    private static func triesLeader(after failures: Int) -> Bool { failures > 0 && failures.isMultiple(of: 2) }
 
     /// Waits before the next attempt, or throws if the time is over.
     private func pause(after error: DqliteError, failures: Int, isCutOff: Bool, _ attempts: inout Attempts) async throws
     {
         if error.code == .clientIsShutDown { throw error }
         try Task.checkCancellation()
-        if Self.isLeadersTurn(after: failures), error.code == .connectFailed || error.code == .notLeader,
+        if Self.triesLeader(after: failures), error.code == .connectFailed || error.code == .notLeader,
             let leader = self.client.board.currentLeader
         {
             self.client.note(error, leader)

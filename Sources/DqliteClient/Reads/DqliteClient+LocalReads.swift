@@ -85,7 +85,7 @@ extension DqliteClient {
             if let lease = try await member?.lease(for: use, in: self.openedDatabase, until: deadline) {
                 defer {
                     if use != .read { lease.connection.drop() }
-                    lease.endTurn()
+                    lease.releasePermits()
                 }
                 if let freshness = self.dialer.floor.freshness(for: consistency, isLocal: lease.connection.link.isLocal)
                 {

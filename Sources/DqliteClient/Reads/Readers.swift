@@ -27,7 +27,7 @@ final class Readers: Sendable {
     var livenessTimeout: Duration { self.dialer.roundTrip.stretching(self.shortestLivenessTimeout) }
     let state: Mutex<State>
     /// Lets one task connect at a time.
-    private let connecting: Turns
+    private let connecting: CallSemaphore
     let evaluations: Evaluations
     let writes = WriteCounter()
     private let wasUsed = Atomic(false)
@@ -38,7 +38,7 @@ final class Readers: Sendable {
         (self.dialer, self.board, self.database) = (dialer.forAnyNode, board, configuration.database)
         self.shortestLivenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
         self.state = Mutex(State(preferred: configuration.preferredReader))
-        self.connecting = Turns(limit: 1, eventLoop: board.eventLoop)
+        self.connecting = CallSemaphore(limit: 1, eventLoop: board.eventLoop)
         self.evaluations = Evaluations(eventLoop: board.eventLoop)
     }
 
@@ -108,7 +108,7 @@ final class Readers: Sendable {
         try await self.connecting.take(until: deadline)
         defer { self.connecting.release() }
         if let connection = existing() { return connection }
-        // Calls that have waited for their turn must not wait for the same member one after another.
+        // Calls that have waited for the permit must not wait for the same member one after another.
         if let (failed, error, time) = self.state.withLock({ $0.lastFailure }), failed == address,
             self.board.eventLoop.now < time + .milliseconds(20)
         {

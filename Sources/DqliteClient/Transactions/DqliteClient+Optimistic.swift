@@ -39,7 +39,7 @@ extension DqliteClient {
         // The closure must not do in this run what would fail in one with the lock.
         let state = TransactionState(on: session.link)
         let open = OpenTransaction.current + [OpenTransaction(client: self, state: state)]
-        let end = await Turns.holding {
+        let end = await CallSemaphore.holding {
             try await OpenTransaction.$current.bind(open) { try await snapshot.collectWrites(of: body) }
         }
         state.finish()

@@ -111,7 +111,7 @@ extension DqliteClient {
             }
             self.noteLeadership(reason, session.leader)
             await session.connection.close()
-            session.endTurn()
+            session.releasePermits()
             if let result, let write = commit.context.write, reason.reaction(of: .exactlyOnceWrite) == .resolve,
                 state?.isInDoubt == false
             {

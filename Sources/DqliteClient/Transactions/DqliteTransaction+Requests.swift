@@ -61,7 +61,9 @@ extension DqliteTransaction {
     ) async -> Result<Value, any Error> {
         self.connection.transactionSlot.current = self.state
         defer { self.connection.transactionSlot.current = nil }
-        let end: Result<Value, any Error> = await Turns.holding(writeLock: holdingWriteLock) { try await body(self) }
+        let end: Result<Value, any Error> = await CallSemaphore.holding(writeLock: holdingWriteLock) {
+            try await body(self)
+        }
         self.state.finish()
         guard case .success = end else { return end }
         do throws(DqliteError) {

@@ -48,8 +48,8 @@ extension JobRunner {
             while true {
                 await self.client.board.eventLoop.wait(for: exchange(&pause, with: .zero))
                 try Task.checkCancellation()
-                let turns: Turns = try await list.takeTurn(toOpen: name)
-                defer { turns.release() }
+                let semaphore: CallSemaphore = try await list.takePermit(toOpen: name)
+                defer { semaphore.release() }
                 let start: NIODeadline = self.client.now
                 do {
                     return try await open(name)
@@ -73,18 +73,18 @@ private final class DatabaseList: Sendable {
     private let state: Mutex<(listed: Set<[UInt8]>, tasks: [[UInt8]: Completion<Void>])> = Mutex(([], [:]))
     private let client: DqliteClient
     private let migrations: DqliteMigrations
-    private let opening: Turns
+    private let opening: CallSemaphore
     /// Limits the migrations, so that they leave room for those of requests.
-    private let migrating: Turns
+    private let migrating: CallSemaphore
 
     init(_ client: DqliteClient, _ migrations: DqliteMigrations) {
         (self.client, self.migrations) = (client, migrations)
-        self.opening = Turns(limit: 16, eventLoop: client.board.eventLoop)
-        self.migrating = Turns(limit: 16, eventLoop: client.board.eventLoop)
+        self.opening = CallSemaphore(limit: 16, eventLoop: client.board.eventLoop)
+        self.migrating = CallSemaphore(limit: 16, eventLoop: client.board.eventLoop)
     }
 
-    /// Waits for a turn, which the caller must release. A database that has its migrations never waits for others'.
-    func takeTurn(toOpen name: String) async throws -> Turns {
+    /// Waits for a permit, which the caller must release. A database that has its migrations never waits for others'.
+    func takePermit(toOpen name: String) async throws -> CallSemaphore {
         try await self.opening.take(until: .distantFuture)
         let database: DqliteClient = self.client.sharingConnections(with: name, requiresDatabase: true)
         // Opening the database reports the same error.

@@ -27,7 +27,7 @@ import Testing
             "Rows in a receipt": Self.size(StatementRunner.maximumReceiptSize),
             "Reads, and writes, of a database at a time": "\(CallLimits.maximumRequests)",
             "Transactions on a remote leader": "\(CallLimits.maximumSessions)",
-            "Levels of closures that call the database itself": "\(Turns.nestedTurns / 2)",
+            "Levels of closures that call the database itself": "\(CallSemaphore.nestedPermits / 2)",
             "Statements of one transaction in flight": "\(CallLimits.maximumRequests)",
             "Requests and open results": "\(DqliteConnectionConfiguration().maximumQueuedRequests)",
             "Unread rows in memory": Self.size(PartQueue.maximumMemory),

@@ -9,7 +9,7 @@ import Testing
 
 @testable import DqliteClient
 
-@Suite(.exclusive, .timeLimit(.minutes(2))) struct TurnsTests {
+@Suite(.exclusive, .timeLimit(.minutes(2))) struct CallSemaphoreTests {
     /// An event loop with simulated time, whose timers a test can count.
     private final class Timers: EventLoop {
         private let state = Mutex(
@@ -43,7 +43,7 @@ import Testing
         func shutdownGracefully(queue: DispatchQueue, _ callback: @escaping @Sendable ((any Error)?) -> Void) {}
     }
 
-    @Test func turnsOfIdleDatabasesAreForgotten() async throws {
+    @Test func semaphoresOfIdleDatabasesAreForgotten() async throws {
         let channel = EmbeddedChannel(
             handler: try ConnectionHandler(configuration: .init(), logger: Logger(label: "test")))
         let limits = CallLimits(for: try ConnectionLink(channel: channel, encoding: .protobuf), .init())
@@ -60,21 +60,21 @@ import Testing
     /// Each short call replaces the timer of the long one, which is set again afterward.
     @Test func timersDoNotPileUpBehindLongCall() async throws {
         let timers = Timers()
-        let turns = Turns(limit: 1, eventLoop: timers)
-        try await turns.take(until: .distantFuture)
-        async let long: Void = turns.take(until: timers.now + .hours(24 * 365))
+        let semaphore = CallSemaphore(limit: 1, eventLoop: timers)
+        try await semaphore.take(until: .distantFuture)
+        async let long: Void = semaphore.take(until: timers.now + .hours(24 * 365))
         while timers.deadlines.isEmpty { await Task.yield() }
         // The calls take ten times as long as a timer may last.
         for _ in 0..<100 {
             let deadline = timers.now + .milliseconds(1)
-            async let short: Void? = try? turns.take(until: deadline)
+            async let short: Void? = try? semaphore.take(until: deadline)
             while !timers.deadlines.contains(deadline) { await Task.yield() }
             timers.advance(to: deadline)
             timers.advance(to: deadline + .seconds(7))
             #expect(await short == nil)
         }
         #expect(timers.deadlines.count <= 12)
-        turns.release()
+        semaphore.release()
         try await long
     }
 }

@@ -4,10 +4,10 @@ import Synchronization
 
 /// Limits how many calls do something at the same time. The others wait in order until their deadlines, unless
 /// there are too many.
-final class Turns: Sendable {
+final class CallSemaphore: Sendable {
     /// The calls of one database.
     final class Share: Sendable {
-        /// The number of turns that they have. It changes only under the lock of their ``Turns``.
+        /// The number of permits that they have. It changes only under the lock of their ``CallSemaphore``.
         fileprivate let taken = Atomic(0)
 
         var isIdle: Bool { self.taken.load(ordering: .relaxed) == 0 }
@@ -22,8 +22,8 @@ final class Turns: Sendable {
     }
 
     private struct Usage {
-        var turns: Int = 0
-        /// The number of shares that have a turn.
+        var permits: Int = 0
+        /// The number of shares that have a permit.
         var shares: Int = 0
     }
 
@@ -36,13 +36,13 @@ final class Turns: Sendable {
         var closeReason: DqliteError?
     }
 
-    /// The number of further turns for calls within closures: two for each level, up to the eighth.
-    static let nestedTurns: Int = 16
-    /// The number of levels of closures around the current task that hold turns.
+    /// The number of further permits for calls within closures: two for each level, up to the eighth.
+    static let nestedPermits: Int = 16
+    /// The number of levels of closures around the current task that hold permits.
     @TaskLocal private static var depth: Int = 0
 
-    /// Runs a closure of the program that holds a turn. Its own calls can have turns that calls of lower levels cannot
-    /// take, because they would otherwise wait for their own callers (rule 71).
+    /// Runs a closure of the program that holds a permit. Its own calls can have permits that calls of lower levels
+    /// cannot take, because they would otherwise wait for their own callers (rule 71).
     ///
     /// - Parameter writeLock: Whether the closure holds a write lock too. That counts as another level, because the
     ///   calls in other closures may wait for the lock.
@@ -60,12 +60,12 @@ final class Turns: Sendable {
     private let state: Mutex<State>
 
     /// - Parameters:
-    ///   - reserve: The number of further turns for shares that have none, so that other shares cannot keep them out.
-    ///   - isHeldByClosures: Whether to add the ``nestedTurns``.
-    ///   - timeout: The error of a call that gets no turn in time.
+    ///   - reserve: The number of further permits for shares that have none, so that other shares cannot keep them out.
+    ///   - isHeldByClosures: Whether to add the ``nestedPermits``.
+    ///   - timeout: The error of a call that gets no permit in time.
     init(
         limit: Int, reserve: Int = 0, isHeldByClosures: Bool = false, eventLoop: any EventLoop,
-        timeout: DqliteError = Turns.defaultTimeout
+        timeout: DqliteError = CallSemaphore.defaultTimeout
     ) {
         (self.timeout, self.isHeldByClosures) = (timeout, isHeldByClosures)
         (self.limit, self.reserve) = (limit, reserve)
@@ -76,16 +76,16 @@ final class Turns: Sendable {
     static let defaultTimeout = DqliteError(
         .deadlineExceeded, reason: "the call waited for its turn behind other calls")
 
-    /// Whether no call has a turn.
-    var isIdle: Bool { self.state.withLock { $0.taken.turns == 0 } }
+    /// Whether no call has a permit.
+    var isIdle: Bool { self.state.withLock { $0.taken.permits == 0 } }
 
-    /// Waits for a turn. Unless this throws, call ``release(_:)`` afterwards, with the same share.
+    /// Waits for a permit. Unless this throws, call ``release(_:)`` afterwards, with the same share.
     func take(for share: Share? = nil, until deadline: NIODeadline) async throws(DqliteError) {
         let depth: Int = self.isHeldByClosures ? Self.depth : 0
         let waiter = try self.state.withLock { state throws(DqliteError) -> Completion<Void>? in
             if let reason = state.closeReason { throw reason }
             if self.grant(to: share, at: depth, &state.taken) { return nil }
-            // A task that is canceled while it gets its turn passes it on.
+            // A task that is canceled while it gets its permit passes it on.
             let completion = Completion<Void>(onLate: { self.release(share) })
             let now = self.eventLoop.now.seconds
             let place = state.backlog.place(at: now, timeout: deadline.seconds - now)
@@ -97,17 +97,17 @@ final class Turns: Sendable {
         try await waiter?.wait(onCancel: {}).get()
     }
 
-    /// Takes a turn and returns `true` if one is free for the share.
+    /// Takes a permit and returns `true` if one is free for the share.
     private func grant(to share: Share?, at depth: Int, _ taken: inout Usage) -> Bool {
-        var limit: Int = self.limit + min(2 * depth, Self.nestedTurns)
+        var limit: Int = self.limit + min(2 * depth, Self.nestedPermits)
         if share?.isIdle == true {
             limit += self.reserve
         } else if depth > 0 {
-            // Each share can have one turn of the reserve. Most of the rest remains for those that have none.
+            // Each share can have one permit of the reserve. Most of the rest remains for those that have none.
             limit += min(self.reserve, taken.shares + self.reserve / 3)
         }
-        guard taken.turns < limit else { return false }
-        taken.turns += 1
+        guard taken.permits < limit else { return false }
+        taken.permits += 1
         if share?.taken.wrappingAdd(1, ordering: .relaxed).oldValue == 0 { taken.shares += 1 }
         return true
     }
@@ -115,7 +115,7 @@ final class Turns: Sendable {
     func release(_ share: Share? = nil) {
         var refused: [Completion<Void>] = []
         let next = self.state.withLock { state -> Completion<Void>? in
-            state.taken.turns -= 1
+            state.taken.permits -= 1
             if share?.taken.wrappingSubtract(1, ordering: .relaxed).newValue == 0 { state.taken.shares -= 1 }
             while state.waiting.first?.completion.isOver == true { state.waiting.removeFirst() }
             // A loop over `indices` would keep a second reference to the queue, so that the removal would copy it.
