@@ -176,7 +176,9 @@ import Testing
         }
         try await test.expect("BEGIN IMMEDIATE", done)
         let first = try await test.next()
-        while test.connection.transactionSlot.current?.turns.change({ $0.hasWaiters }) != true { await Task.yield() }
+        while test.connection.transactionSlot.current?.scheduler.change({ $0.hasWaiters }) != true {
+            await Task.yield()
+        }
         try await test.respond(to: first, failure(13, "database or disk is full"))
         try await test.expect("ROLLBACK", failure(1, "no transaction"))
         let error = await #expect(throws: DqliteError.self) { try await task.value }

@@ -36,8 +36,8 @@ struct Requester: Sendable {
     var knowsResolve = false
     /// How current the snapshot must be if the requests belong to a `read` that holds one.
     var snapshot: ReadFreshness?
-    /// The turns of the transaction if the request is a write that a cancellation must not interrupt at once.
-    var turnsOfWrite: TransactionTurns?
+    /// The scheduler of the transaction if the request is a write that a cancellation must not interrupt at once.
+    var schedulerOfWrite: TransactionScheduler?
     /// Receives the requests instead of the connection if the session's transaction runs in a turn.
     var turn: TurnTransaction?
     /// See ``OutgoingRequest/ending``.
@@ -82,14 +82,18 @@ struct Requester: Sendable {
         let link: ConnectionLink
         let completion: Completion<ReceivedResponse>
         let responseRevision: UInt8?
-        let turnsOfWrite: TransactionTurns?
+        let schedulerOfWrite: TransactionScheduler?
 
         func end() async throws(DqliteError) { _ = try await self.value(ignoringCancellation: false) }
 
         /// Waits for the response. Call this once.
         func value(ignoringCancellation: Bool) async throws(DqliteError) -> Message.Response {
             let response = try await self.completion.wait(ignoringCancellation: ignoringCancellation) {
-                if let turns = self.turnsOfWrite { turns.stopLater(self.id) } else { self.link.cancel(self.id) }
+                if let scheduler = self.schedulerOfWrite {
+                    scheduler.stopLater(self.id)
+                } else {
+                    self.link.cancel(self.id)
+                }
             }.get()
             await self.link.yieldIfNeeded()
             do throws(WireError) {
@@ -121,7 +125,7 @@ struct Requester: Sendable {
         self.submit(request, reply: .response(completion))
         return Pending(
             id: request.id, link: self.link, completion: completion, responseRevision: message.responseRevision,
-            turnsOfWrite: self.turnsOfWrite)
+            schedulerOfWrite: self.schedulerOfWrite)
     }
 
     /// Sends a request without waiting for the response.
@@ -210,8 +214,8 @@ struct Requester: Sendable {
         do throws(DqliteError) {
             try await rows.begin()
         } catch {
-            if let turns = self.turnsOfWrite, error.code == .cancelled {
-                turns.stopLater(request.id)
+            if let scheduler = self.schedulerOfWrite, error.code == .cancelled {
+                scheduler.stopLater(request.id)
             } else {
                 stream.stop()
             }

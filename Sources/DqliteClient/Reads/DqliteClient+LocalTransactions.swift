@@ -34,7 +34,7 @@ extension DqliteConnection {
         let state: TransactionState = TransactionState(on: self.link, options: options, snapshot: freshness)
         let end: Result<Value, any Error> = await DqliteTransaction(connection: self, state: state)
             .runClosure(holdingWriteLock: false, file, line, body)
-        state.turns.stopAll()
+        state.scheduler.stopAll()
         if let loss = state.loss { throw loss }
         return state.needsLeader ? nil : end
     }

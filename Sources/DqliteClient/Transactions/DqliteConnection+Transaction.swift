@@ -135,7 +135,7 @@ extension DqliteConnection {
     /// Stops the results of a transaction, and rolls it back. Returns the error of ROLLBACK, if any.
     @discardableResult
     private func abandon(_ state: TransactionState, _ file: String, _ line: Int) async -> DqliteError? {
-        state.turns.stopAll()
+        state.scheduler.stopAll()
         return await self.rollBack(file: file, line: line)
     }
 

@@ -16,7 +16,7 @@ extension DqliteTransaction {
     /// transaction, or the connection.
     @TaskLocal private static var scopesOfTask: [TransactionQueue.ScopeID] = []
 
-    /// Waits for a turn, calls `send`, and records what the response means for the transaction.
+    /// Waits for a permit, calls `send`, and records what the response means for the transaction.
     func run<Value: StatementResult>(
         _ query: DqliteQuery, as role: Role, _ options: DqliteCallOptions,
         _ send: (Requester) async throws(DqliteError) -> Value
@@ -27,16 +27,18 @@ extension DqliteTransaction {
         (requester.configuration.callTimeout, requester.snapshot) = (self.statementTimeout, self.state.snapshot)
         requester.acceptsEarlyResponses = self.state.sharesCommits
         // With the dqlite encoding, the client could not learn whether the write has ended the transaction.
-        if !request.onlyReads, requester.link.encoding == .protobuf { requester.turnsOfWrite = self.state.turns }
+        if !request.onlyReads, requester.link.encoding == .protobuf {
+            requester.schedulerOfWrite = self.state.scheduler
+        }
         do throws(DqliteError) {
-            try await self.state.turns.take(
+            try await self.state.scheduler.take(
                 for: request, timeout: options.timeout ?? self.statementTimeout,
                 limitsWholeWait: options.timeout != nil,
                 ignoringCancellation: role.contains(.cleanup))
         } catch {
             throw error.within(self.state)
         }
-        defer { self.state.turns.release() }
+        defer { self.state.scheduler.release() }
         if !role.contains(.cleanup) { try self.state.check(self.scopes.last) }
         self.state.begin(query)
         do throws(DqliteError) {
@@ -69,10 +71,10 @@ extension DqliteTransaction {
         do throws(DqliteError) {
             if Task.isCancelled { throw DqliteError(.cancelled) }
             guard self.state.ending == nil else { return end }
-            try await self.state.turns.take(
+            try await self.state.scheduler.take(
                 for: TransactionQueue.Request(scopes: [], onlyReads: true, runsAlone: true),
                 timeout: self.statementTimeout, ignoringCancellation: false)
-            self.state.turns.release()
+            self.state.scheduler.release()
             return end
         } catch {
             return .failure(error.at(file: file, line: line).within(self.state))
@@ -118,7 +120,7 @@ extension DqliteTransaction {
         do throws(DqliteError) {
             _ = try await self.run(query, as: .boundary, .defaults) { requester async throws(DqliteError) in
                 if savepoint != nil { _ = try await self.connection.send(query, with: requester) }
-                self.state.turns.change { $0.open(id, isReadOnly: savepoint == nil) }
+                self.state.scheduler.change { $0.open(id, isReadOnly: savepoint == nil) }
                 return EmptyResponse()
             }
         } catch {
@@ -130,7 +132,7 @@ extension DqliteTransaction {
     private func close(
         _ id: TransactionQueue.ScopeID, _ savepoint: String?, undoing: Bool, _ file: String, _ line: Int
     ) async throws(DqliteError) {
-        defer { self.state.turns.change { $0.close(id) } }
+        defer { self.state.scheduler.change { $0.close(id) } }
         guard let savepoint else { return }
         if undoing { self.state.undo(id) }
         let sql: String = (undoing ? "ROLLBACK TO \(savepoint); " : "") + "RELEASE \(savepoint)"
@@ -139,7 +141,7 @@ extension DqliteTransaction {
             _ = try await self.run(query, as: [.boundary, .cleanup], .defaults) { requester async throws(DqliteError) in
                 try self.state.check()
                 // RELEASE would end the savepoints of other tasks too, so a shared one lasts until COMMIT.
-                if self.state.turns.change({ $0.isAlone(id) }) {
+                if self.state.scheduler.change({ $0.isAlone(id) }) {
                     _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
                 } else if undoing {
                     throw DqliteError(

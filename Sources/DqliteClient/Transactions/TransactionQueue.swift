@@ -21,7 +21,7 @@ struct TransactionQueue {
         let request: Request
         let completion: Completion<Void>
         let arrival: NIODeadline
-        /// How long the queue may stand still. While it moves, any number of requests get their turns.
+        /// How long the queue may stand still. While it moves, any number of requests get their permits.
         let timeout: TimeAmount
         /// Whether the timeout is the statement's own, which also runs while the queue moves.
         let limitsWholeWait: Bool
@@ -35,7 +35,7 @@ struct TransactionQueue {
         /// Whether other tasks have written within the scope, or may have read its changes.
         var hasDependents: Bool = false
         var hasWrites: Bool = false
-        /// Whether a read of another task may be in flight. A write that gets its turn later can overtake it.
+        /// Whether a read of another task may be in flight. A write that gets its permit later can overtake it.
         var isBeingRead: Bool = false
         /// When the scope was first seen to hold up a request.
         var blocksSince: NIODeadline?
@@ -59,16 +59,16 @@ struct TransactionQueue {
 
     var hasWaiters: Bool { self.scopes.contains { !$0.waiting.isEmpty } }
 
-    // MARK: Turns
+    // MARK: Permits
 
-    /// Takes a turn and returns `true` if the request need not wait.
+    /// Takes a permit and returns `true` if the request need not wait.
     mutating func admit(_ request: Request) -> Bool {
         self.scopes[self.home(of: request)...].allSatisfy { $0.waiting.isEmpty } && self.grant(request)
     }
 
     mutating func add(_ waiter: Waiter) { self.scopes[self.home(of: waiter.request)].waiting.append(waiter) }
 
-    /// Takes another turn for the rest of a result.
+    /// Takes another permit for the rest of a result.
     mutating func extend() { self.running += 1 }
 
     mutating func release(now: @autoclosure () -> NIODeadline) {
@@ -76,7 +76,7 @@ struct TransactionQueue {
         if self.hasWaiters { self.lastMove = now() }
     }
 
-    /// Gives turns to the waiting requests that may run now, and returns them.
+    /// Gives permits to the waiting requests that may run now, and returns them.
     mutating func advance() -> [Completion<Void>] {
         var granted: [Completion<Void>] = []
         for home in self.scopes.indices.reversed() {

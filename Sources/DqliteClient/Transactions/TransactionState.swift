@@ -27,7 +27,7 @@ final class TransactionState: Sendable {
     static func makeID() -> UInt64 { Self.lastID.wrappingAdd(1, ordering: .relaxed).newValue }
 
     let id: UInt64 = TransactionState.makeID()
-    let turns: TransactionTurns
+    let scheduler: TransactionScheduler
     private let encoding: WireEncoding
     /// Whether the statements accept early responses (rule 6).
     let sharesCommits: Bool
@@ -42,7 +42,7 @@ final class TransactionState: Sendable {
     private let state = Mutex(State())
 
     init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ReadFreshness? = nil) {
-        (self.turns, self.encoding, self.snapshot) = (TransactionTurns(on: link), link.encoding, snapshot)
+        (self.scheduler, self.encoding, self.snapshot) = (TransactionScheduler(on: link), link.encoding, snapshot)
         (self.sharesCommits, self.timeout) = (options.sharesCommits, options.timeout)
     }
 
@@ -70,7 +70,7 @@ final class TransactionState: Sendable {
     /// Records that the closure of a savepoint has failed.
     func undo(_ scope: TransactionQueue.ScopeID) {
         self.state.withLock { _ = $0.undoneScopes.insert(scope) }
-        self.turns.change { $0.disown(scope) }
+        self.scheduler.change { $0.disown(scope) }
     }
 
     /// Throws if the transaction has ended, or if `scope` is undone.
@@ -105,7 +105,7 @@ final class TransactionState: Sendable {
         guard !result.hasSucceeded else { return }
         // A slow loop must not lose its snapshot, which ends if the node has to pause a result for too long.
         if self.snapshot != nil { result.buffer() }
-        self.turns.follow(result) { error in
+        self.scheduler.follow(result) { error in
             let error: DqliteError = self.failed(error, query)
             if !query.onlyReads, self.snapshot == nil { self.end(error) }
         }
@@ -113,7 +113,7 @@ final class TransactionState: Sendable {
 
     /// Handles the failure of a statement, or of reading its rows. Returns the error for its caller.
     func failed(_ error: DqliteError, _ query: DqliteQuery) -> DqliteError {
-        let error: DqliteError = self.turns.explainingTimeout(error)
+        let error: DqliteError = self.scheduler.explainingTimeout(error)
         guard self.snapshot == nil else { return self.failedOnSnapshot(error, query) }
         let explained: DqliteError = self.explained(error)
         if self.ends(error, sql: query.sql) { self.end(explained) }
@@ -151,7 +151,7 @@ final class TransactionState: Sendable {
     /// Marks the transaction's closure as finished, so that no further statements are sent.
     func finish() {
         self.state.withLock { $0.hasFinished = true }
-        guard self.turns.change({ $0.closeAll() }) else { return }
+        guard self.scheduler.change({ $0.closeAll() }) else { return }
         self.end(
             DqliteError(
                 .transactionEnded,

@@ -3,7 +3,7 @@ import NIOCore
 import Synchronization
 
 /// Lets the tasks of a transaction wait in its ``TransactionQueue``, and keeps their results from blocking it.
-final class TransactionTurns: Sendable {
+final class TransactionScheduler: Sendable {
     private struct State {
         var queue: TransactionQueue
         /// The results that have not arrived completely.
@@ -28,14 +28,14 @@ final class TransactionTurns: Sendable {
         self.state = Mutex(State(queue: TransactionQueue(width: width)))
     }
 
-    /// Waits for a turn. Unless this throws, call ``release()`` afterwards.
+    /// Waits for a permit. Unless this throws, call ``release()`` afterwards.
     func take(
         for request: TransactionQueue.Request, timeout: Duration?, limitsWholeWait: Bool = false,
         ignoringCancellation: Bool
     ) async throws(DqliteError) {
-        let (turn, results) = self.state.withLock { state -> (Completion<Void>?, [ResponseStream]) in
+        let (permit, results) = self.state.withLock { state -> (Completion<Void>?, [ResponseStream]) in
             if state.queue.admit(request) { return (nil, state.results) }
-            // A task that is canceled while it gets its turn passes it on.
+            // A task that is canceled while it gets its permit passes it on.
             let waiter: TransactionQueue.Waiter = TransactionQueue.Waiter(
                 request: request, completion: Completion(onLate: { self.release() }), arrival: self.link.now,
                 timeout: timeout.map { TimeAmount(clamping: $0) } ?? .nanoseconds(.max),
@@ -46,7 +46,7 @@ final class TransactionTurns: Sendable {
         }
         // The request cannot run before these results have ended.
         for result in results { result.buffer() }
-        try await turn?.wait(ignoringCancellation: ignoringCancellation, onCancel: {}).get()
+        try await permit?.wait(ignoringCancellation: ignoringCancellation, onCancel: {}).get()
     }
 
     func release() { self.change { $0.release(now: self.link.now) } }
@@ -54,13 +54,13 @@ final class TransactionTurns: Sendable {
     /// Changes the queue, and resumes the tasks that may run afterwards.
     func change<Value: Sendable>(_ body: (inout TransactionQueue) -> Value) -> Value {
         let (value, granted) = self.state.withLock { (body(&$0.queue), $0.queue.advance()) }
-        for turn in granted { turn.complete(.success(())) }
+        for permit in granted { permit.complete(.success(())) }
         return value
     }
 
     // MARK: Requests that outlast their calls
 
-    /// Keeps a turn until a result has arrived completely. Call this during the turn of its query.
+    /// Keeps a permit until a result has arrived completely. Call this while its query has one.
     func follow(_ result: ResponseStream, onFailure: @escaping @Sendable (DqliteError) -> Void) {
         let holdsUpOthers: Bool = self.state.withLock { state in
             defer { state.queue.extend() }
@@ -124,7 +124,7 @@ final class TransactionTurns: Sendable {
             .deadlineExceeded,
             reason: "the statement waited for an earlier statement, an unread result, or a nested closure of its "
                 + "transaction")
-        for turn in late { turn.complete(.failure(self.explainingTimeout(error))) }
+        for permit in late { permit.complete(.failure(self.explainingTimeout(error))) }
         self.change { _ in }
     }
 }
