@@ -105,12 +105,13 @@ extension Database {
         var cut = next
         var command = cut.command.take()
         // A larger batch would keep the other databases waiting for too long.
-        let turns =
-            cut.part.count > 1 && cut.batch.pageCount <= self.parts.configuration.memoryPages ? self.parts.turns : nil
+        let partLock =
+            cut.part.count > 1 && cut.batch.pageCount <= self.parts.configuration.memoryPages
+            ? self.parts.partLock : nil
         do throws(ProposalRejection) {
             // A batch records the term of its overlay, so that pages from one term are never proposed in another.
             guard self.isOfItsTerm(cut) else { throw .notLeader }
-            if turns?.take(for: self) == false, cut.part.isFirst { throw .queueFull }
+            if partLock?.take(for: self) == false, cut.part.isFirst { throw .queueFull }
             if cut.part.isFirst, command == nil { try self.reserveSpace(for: cut.batch) }
             command = command ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
             guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
@@ -120,10 +121,10 @@ extension Database {
             }
             self.state.withLock { $0.unfinishedTerm = cut.part.isLast ? nil : cut.term }
             self.usedLog(command.count, isLast: cut.part.isLast)
-            if cut.part.isLast { turns?.end(for: self) }
+            if cut.part.isLast { partLock?.end(for: self) }
             return true
         } catch {
-            if cut.part.isFirst || error != .queueFull { turns?.end(for: self) }
+            if cut.part.isFirst || error != .queueFull { partLock?.end(for: self) }
             cut.command = command
             self.rejected(cut, because: error)
             return false

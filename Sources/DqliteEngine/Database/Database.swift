@@ -29,7 +29,7 @@ struct EngineParts: Sendable {
     let hasSyncedDirectory: Monitor<Bool> = Monitor(false)
     let needed: NeededEntries = NeededEntries()
     let unappliedBatch = UnappliedBatch()
-    let turns: PartTurns = PartTurns()
+    let partLock: PartLock = PartLock()
     /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
     /// that many busy databases do not multiply the memory.
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)

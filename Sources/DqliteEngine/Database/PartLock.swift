@@ -5,13 +5,13 @@ internal import Synchronization
 ///
 /// A log keeps all entries from the first part of a batch until the last one. If the parts of many batches alternated,
 /// a follower would need space for all of them before it could free any.
-final class PartTurns: Sendable {
-    /// How long a turn lasts without another part, because a lane can be busy with a long statement.
+final class PartLock: Sendable {
+    /// How long a database keeps the lock without another part, because a lane can be busy with a long statement.
     private static let patience: Duration = .seconds(1)
 
     private let holder: Mutex<(database: ObjectIdentifier, end: Instant)?> = Mutex(nil)
 
-    /// Begins or extends the turn of a database. Returns `false` if another one has it.
+    /// Takes the lock for a database, or extends its time. Returns `false` if another one has it.
     func take(for database: Database) -> Bool {
         let (id, now) = (ObjectIdentifier(database), database.parts.clock.now)
         return self.holder.withLock { holder in
