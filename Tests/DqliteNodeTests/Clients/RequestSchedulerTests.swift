@@ -45,7 +45,7 @@ import Testing
         #expect(machine.received(try self.envelope(4), now: self.start).slot == .stateless(0))
     }
 
-    @Test func databasesHaveTheirOwnTurnsAndKeepTheirSlots() throws {
+    @Test func databasesHaveTheirOwnPermitsAndKeepTheirSlots() throws {
         var limits = DqliteNodeConfiguration.Limits()
         limits.statelessRequestsPerConnection = 1
         var machine = Machine(limits: limits)

@@ -201,7 +201,9 @@ package struct RequestScheduler {
     ///
     /// - Returns: A request that no longer waits for that result, and the slot in which it now runs.
     package mutating func streams(in slot: Slot) -> (Job, Slot)? {
-        guard case .stateless(let index) = slot, let (id, other) = self.stateless.giveUpTurn(index) else { return nil }
+        guard case .stateless(let index) = slot, let (id, other) = self.stateless.giveUpPermit(index) else {
+            return nil
+        }
         return (self.start(id, in: .stateless(other)), .stateless(other))
     }
 

@@ -3,11 +3,11 @@ import NIOCore
 
 /// Decides when the requests of session 0 run, and in which slot.
 ///
-/// The reads and the writes of each database take turns separately, so that writes that wait for the write lock hold up
-/// nothing else. A result that has sent its first part needs no turn anymore, because it may wait for its reader for a
-/// long time.
+/// The reads and the writes of each database have separate semaphores, so that writes that wait for the write lock hold
+/// up nothing else. A result that has sent its first part needs no permit anymore, because it may wait for its reader
+/// for a long time.
 struct StatelessSlots {
-    /// The requests that take turns with each other.
+    /// The requests that share a semaphore.
     struct Queue: Hashable {
         let database: String
         let isWrite: Bool
@@ -17,11 +17,11 @@ struct StatelessSlots {
         }
     }
 
-    private struct Turns {
+    private struct Semaphore {
         var taken = 0
         var waiting: CircularBuffer<UInt64>?
 
-        /// Returns `true` if a request gets a turn now. Otherwise, it waits.
+        /// Returns `true` if a request gets a permit now. Otherwise, it waits.
         mutating func take(_ id: UInt64, limit: Int) -> Bool {
             guard self.taken >= limit else {
                 self.taken += 1
@@ -37,7 +37,7 @@ struct StatelessSlots {
     private struct Slot {
         var queue: Queue
         var request: UInt64?
-        var hasTurn = true
+        var hasPermit = true
         var lastUse: UInt64
     }
 
@@ -45,11 +45,11 @@ struct StatelessSlots {
     static let retained = 128
 
     private var slots: [Slot] = []
-    private var turns: [Queue: Turns] = [:]
+    private var semaphores: [Queue: Semaphore] = [:]
     private var uses: UInt64 = 0
     private let limit: Int
 
-    /// - Parameter limit: The number of turns in each queue.
+    /// - Parameter limit: The number of permits in each queue.
     init(limit: Int) { self.limit = limit }
 
     /// The ID of the request in a slot, or `nil` if the slot is free.
@@ -57,7 +57,7 @@ struct StatelessSlots {
 
     /// Returns the slot in which a new request runs, or `nil` if it has to wait.
     mutating func add(_ id: UInt64, to queue: Queue) -> Int? {
-        self.turns[queue, default: Turns()].take(id, limit: self.limit) ? self.place(id, of: queue) : nil
+        self.semaphores[queue, default: Semaphore()].take(id, limit: self.limit) ? self.place(id, of: queue) : nil
     }
 
     private mutating func place(_ id: UInt64, of queue: Queue) -> Int {
@@ -74,24 +74,28 @@ struct StatelessSlots {
 
     /// Ends the request in a slot. Returns the ID of the request that now runs there, if any.
     mutating func finish(_ slot: Int) -> UInt64? {
-        let next = self.passTurn(of: slot)
-        (self.slots[slot].request, self.slots[slot].hasTurn) = (next, next != nil)
+        let next = self.passPermit(of: slot)
+        (self.slots[slot].request, self.slots[slot].hasPermit) = (next, next != nil)
         return next
     }
 
-    /// Lets the request in a slot continue without its turn. Returns the request that gets the turn, if any.
-    mutating func giveUpTurn(_ slot: Int) -> (id: UInt64, slot: Int)? {
-        self.passTurn(of: slot).map { ($0, self.place($0, of: self.slots[slot].queue)) }
+    /// Lets the request in a slot continue without its permit. Returns the request that gets the permit, if any.
+    mutating func giveUpPermit(_ slot: Int) -> (id: UInt64, slot: Int)? {
+        self.passPermit(of: slot).map { ($0, self.place($0, of: self.slots[slot].queue)) }
     }
 
-    private mutating func passTurn(of slot: Int) -> UInt64? {
-        guard self.slots[slot].hasTurn, let index = self.turns.index(forKey: self.slots[slot].queue) else { return nil }
-        self.slots[slot].hasTurn = false
-        if let next = self.turns.values[index].waiting?.popFirst() { return next }
-        self.turns.values[index].taken -= 1
-        if self.turns.values[index].taken == 0 { self.turns.remove(at: index) }
+    private mutating func passPermit(of slot: Int) -> UInt64? {
+        guard self.slots[slot].hasPermit, let index = self.semaphores.index(forKey: self.slots[slot].queue) else {
+            return nil
+        }
+        self.slots[slot].hasPermit = false
+        if let next = self.semaphores.values[index].waiting?.popFirst() { return next }
+        self.semaphores.values[index].taken -= 1
+        if self.semaphores.values[index].taken == 0 { self.semaphores.remove(at: index) }
         return nil
     }
 
-    mutating func removeWaiting(_ id: UInt64, from queue: Queue) { self.turns[queue]?.waiting?.removeAll { $0 == id } }
+    mutating func removeWaiting(_ id: UInt64, from queue: Queue) {
+        self.semaphores[queue]?.waiting?.removeAll { $0 == id }
+    }
 }
