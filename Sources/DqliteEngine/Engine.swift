@@ -137,11 +137,12 @@ package final class Engine: Sendable {
         self.configuration = configuration
         self.pool = WorkerPool(
             maximumThreads: configuration.maximumThreads, preparationThreads: max(2, configuration.maximumThreads / 8),
-            // A connection gets half of the turns, which is enough for all CPUs.
+            // A connection gets half of the quanta, which is enough for all CPUs.
             longQueries: 2 * max(1, sysconf(CInt(_SC_NPROCESSORS_ONLN))),
             maximumWaiting: configuration.maximumWaitingRequests, idleLimit: configuration.threadIdleLimit,
             maximumShortRead: configuration.maximumShortRead,
-            maximumTurn: configuration.definitions.isEmpty ? nil : configuration.maximumShortRead + .milliseconds(20),
+            maximumQuantum: configuration.definitions.isEmpty
+                ? nil : configuration.maximumShortRead + .milliseconds(20),
             maximumTime: configuration.maximumThreadTime, isStepped: configuration.time != nil)
         // Each database can have a thread for its lane, so a long write delays only its own database.
         self.lanePool = WorkerPool(

@@ -57,9 +57,9 @@ package struct EngineConfiguration: Sendable {
     /// a database can use three quarters. Some additional threads compile writes, and each database has one that runs
     /// them. Threads start when needed and end when idle.
     package var maximumThreads: Int = 64
-    /// How long a read may use one of these threads. Longer reads get additional threads and take turns, so that at
-    /// most two per CPU run at the same time. Each connection can have one such read, and all connections together can
-    /// have at least four times ``maximumThreads``. Further ones use the threads for short reads.
+    /// How long a read may use one of these threads. Longer reads get additional threads and yield to each other, so
+    /// that at most two per CPU run at the same time. Each connection can have one such read, and all connections
+    /// together can have at least four times ``maximumThreads``. Further ones use the threads for short reads.
     package var maximumShortRead: Duration = .milliseconds(10)
     /// The total time that the running requests of a connection may use the threads for short reads while another
     /// connection waits for one and uses none, such as 60 seconds of a single request or 2 seconds of 30 requests.

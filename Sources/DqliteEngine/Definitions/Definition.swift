@@ -128,7 +128,7 @@ extension Definition {
 
 /// A definition on one connection.
 ///
-/// SQLite counts a call as one instruction, however long it takes. A query therefore offers its turn after each call.
+/// SQLite counts a call as one instruction, however long it takes. A query therefore yields to others after each call.
 private final class Registration {
     private let definition: Definition
     private let progress: Progress?
@@ -164,7 +164,7 @@ private final class Registration {
 
     func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int32 {
         guard case .collation(let body) = self.definition.body else { return 0 }
-        defer { self.progress?.stopFlag.takeTurns() }
+        defer { self.progress?.stopFlag.yieldToOthers() }
         return Int32(body(left, right).signum())
     }
 
@@ -186,6 +186,6 @@ private final class Registration {
             if error is Definition.Mistake { self.progress?.mistake = message }
             call.fail(message)
         }
-        self.progress?.stopFlag.takeTurns()
+        self.progress?.stopFlag.yieldToOthers()
     }
 }

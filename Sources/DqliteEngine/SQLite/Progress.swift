@@ -20,11 +20,11 @@ final class Progress {
     /// are stopped earlier, because of their work. This limit covers instructions that are slow for another reason.
     private static let briefDuration: Int64 = 10_000_000
 
-    /// The amount of work, in checks, after which a statement takes turns with others if it continues on another
+    /// The amount of work, in checks, after which a statement yields to others if it continues on another
     /// thread. It takes about 10 ms.
     private static let longWork = 2500
     /// The number of checks after which a statement may have to let others run.
-    private static let checksPerTurn = 8
+    private static let checksPerQuantum = 8
 
     /// The stop flag of the session that uses the connection.
     var stopFlag: StopFlag
@@ -111,8 +111,8 @@ final class Progress {
         if self.stopFlag.isSet || self.exceedsCacheSize { return false }
         self.checks += 1
         guard self.isBrief else {
-            guard self.checks % Self.checksPerTurn == 0 else { return true }
-            self.stopFlag.takeTurns(isLong: self.isLong)
+            guard self.checks % Self.checksPerQuantum == 0 else { return true }
+            self.stopFlag.yieldToOthers(isLong: self.isLong)
             return !self.stopFlag.isSet
         }
         self.measure(self.pages)

@@ -32,7 +32,7 @@ extension StatementRunner {
             case .compile:
                 if let state = execution.context.resumedState { return try self.resume(from: state, at: thread) }
                 self.beginCall()
-                self.stopFlag.takeTurns()
+                self.stopFlag.yieldToOthers()
                 // Check the transaction before compiling the statement, because some PRAGMAs take effect while they are
                 // compiled.
                 if let sql = execution.script.sql, !SQLText.isBlank(sql, from: execution.script.offset) {

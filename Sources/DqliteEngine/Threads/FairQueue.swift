@@ -11,7 +11,7 @@ struct JobOwner: Equatable, Sendable {
 /// A connection may use another thread only if it uses fewer than are free. One connection therefore gets at most half
 /// of the threads, the next one at most half of the rest, and so on. All connections to a database together get three
 /// quarters. Some threads of each database are reserved for connections that use none. Connections with waiting jobs
-/// take turns.
+/// alternate.
 ///
 /// Many connections together can still occupy all threads for a long time. ``jobToStop(for:now:)`` then finds a job
 /// that has to end.
@@ -32,8 +32,8 @@ struct FairQueue<Element> {
     private let reservedThreads: Int
     private let maximumTime: Duration
     private var lines: [ObjectIdentifier: Queue<(element: Element, database: ObjectIdentifier)>] = [:]
-    /// The connections with waiting jobs, in the order of their turns.
-    private var turns = Queue<ObjectIdentifier>()
+    /// The connections with waiting jobs, in the order in which they are served.
+    private var rotation = Queue<ObjectIdentifier>()
     private var running: [Running] = []
     private var lastNumber: UInt64 = 0
     /// The numbers of threads that each connection and each database uses.
@@ -54,7 +54,7 @@ struct FairQueue<Element> {
     }
 
     mutating func append(_ element: Element, for owner: JobOwner) {
-        if self.lines[owner.connection] == nil { self.turns.append(owner.connection) }
+        if self.lines[owner.connection] == nil { self.rotation.append(owner.connection) }
         self.lines[owner.connection, default: Queue()].append((element, owner.database))
         self.count += 1
     }
@@ -77,18 +77,18 @@ struct FairQueue<Element> {
         line.removeAll { isUnwanted($0.element) }
         self.count += line.count
         self.lines[owner.connection] = line.isEmpty ? nil : line
-        if line.isEmpty { self.turns.removeAll { $0 == owner.connection } }
+        if line.isEmpty { self.rotation.removeAll { $0 == owner.connection } }
     }
 
     /// Removes and returns the next job that may run. Call ``finished(_:)`` when it has ended.
     mutating func popFirst(now: @autoclosure () -> Instant) -> Running? {
         guard self.count > 0, self.running.count < self.threads else { return nil }
-        for _ in 0..<self.turns.count {
-            guard let connection = self.turns.popFirst(), let (element, database) = self.lines[connection]?.first
+        for _ in 0..<self.rotation.count {
+            guard let connection = self.rotation.popFirst(), let (element, database) = self.lines[connection]?.first
             else { return nil }
             let owner = JobOwner(connection: connection, database: database)
             guard self.mayRun(owner) else {
-                self.turns.append(connection)
+                self.rotation.append(connection)
                 continue
             }
             return self.start(element, for: owner, now: now())
@@ -100,24 +100,24 @@ struct FairQueue<Element> {
     mutating func popLowest(now: @autoclosure () -> Instant, rank: (Element) -> Int) -> Running? {
         guard self.count > 0, self.running.count < self.threads else { return nil }
         var lowest: (rank: Int, element: Element, owner: JobOwner)?
-        for index in 0..<self.turns.count {
-            let connection = self.turns[index]
+        for index in 0..<self.rotation.count {
+            let connection = self.rotation[index]
             guard let (element, database) = self.lines[connection]?.first else { continue }
             let (rank, owner) = (rank(element), JobOwner(connection: connection, database: database))
             if rank < lowest?.rank ?? .max, self.mayRun(owner) { lowest = (rank, element, owner) }
         }
         guard let lowest else { return nil }
-        self.turns.removeAll { $0 == lowest.owner.connection }
+        self.rotation.removeAll { $0 == lowest.owner.connection }
         return self.start(lowest.element, for: lowest.owner, now: now())
     }
 
-    /// Starts the next job of a connection that was removed from ``turns``.
+    /// Starts the next job of a connection that was removed from ``rotation``.
     private mutating func start(_ element: Element, for owner: JobOwner, now: Instant) -> Running {
         _ = self.lines[owner.connection]?.popFirst()
         if self.lines[owner.connection]?.isEmpty ?? true {
             self.lines[owner.connection] = nil
         } else {
-            self.turns.append(owner.connection)
+            self.rotation.append(owner.connection)
         }
         self.count -= 1
         self.used[owner.connection, default: 0] += 1

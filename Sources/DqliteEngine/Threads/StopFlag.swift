@@ -26,7 +26,7 @@ final class StopFlag: Sendable {
     /// Whether the state contains a connection. Only the thread that runs the operation uses this.
     private let isAttached = Atomic<Bool>(false)
 
-    /// The query that the operation's thread runs, or `nil` if the operation does not take turns with others. Only that
+    /// The query that the operation's thread runs, or `nil` if the operation does not yield to others. Only that
     /// thread uses this.
     nonisolated(unsafe) var query: RunningQuery?
 
@@ -52,8 +52,8 @@ final class StopFlag: Sendable {
         if reason != nil { self.state.wake() }
     }
 
-    /// See ``RunningQuery/takeTurns(isLong:_:)``.
-    func takeTurns(isLong: Bool = false) { self.query?.takeTurns(isLong: isLong, self) }
+    /// See ``RunningQuery/yieldToOthers(isLong:_:)``.
+    func yieldToOthers(isLong: Bool = false) { self.query?.yieldToOthers(isLong: isLong, self) }
 
     /// Suspends the thread of the operation until ``wake()`` is called, or until the operation has to stop.
     ///

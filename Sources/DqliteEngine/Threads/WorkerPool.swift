@@ -46,14 +46,14 @@ final class WorkerPool: @unchecked Sendable {
     private var queue = Queue<any Job>()
     private var preparations: FairQueue<any Job>
     private var queries: FairQueue<any Job>
-    /// The long queries, which take turns. They keep their threads while they wait.
+    /// The long queries, which share the processors. They keep their threads while they wait.
     private var longQueries: FairQueue<RunningQuery>
-    /// The time after which a waiting query ends the turn of another one, or `nil` if no turn can take long.
-    private let maximumTurn: Duration?
-    /// The long queries that still run although their turn was ended.
+    /// The time after which a waiting query ends the quantum of another one, or `nil` if no quantum can take long.
+    private let maximumQuantum: Duration?
+    /// The long queries that still run although their quantum was ended.
     private var overdue: [RunningQuery] = []
-    /// The number of turns that long queries had.
-    private var turnCount = 0
+    /// The number of quanta that long queries had.
+    private var quantumCount = 0
     private var threadCount = 0
     private var idleCount = 0
     /// The number of idle threads that were woken for a job and have not taken it yet.
@@ -66,16 +66,16 @@ final class WorkerPool: @unchecked Sendable {
     ///   - maximumThreads: The maximum number of threads for queries and for jobs without an owner.
     ///   - preparationThreads: The number of additional threads for preparations.
     ///   - longQueries: The maximum number of long queries that run at the same time; see ``RunningQuery``.
-    ///   - maximumTurn: The time after which a long query no longer keeps others waiting, even if it is in a call of
+    ///   - maximumQuantum: The time after which a long query no longer keeps others waiting, even if it is in a call of
     ///     the application's code. With `nil`, they wait for it.
     ///   - maximumTime: The total time that the running jobs of a connection may use their threads while others wait;
     ///     see ``makeSpace(for:kind:)``.
     init(
         maximumThreads: Int, preparationThreads: Int = 0, longQueries: Int = 1, maximumWaiting: Int,
-        idleLimit: Duration, maximumShortRead: Duration = .zero, maximumTurn: Duration? = nil,
+        idleLimit: Duration, maximumShortRead: Duration = .zero, maximumQuantum: Duration? = nil,
         maximumTime: Duration = .zero, isStepped: Bool = false
     ) {
-        self.maximumTurn = maximumTurn
+        self.maximumQuantum = maximumQuantum
         self.isStepped = isStepped
         self.maximumShortRead = maximumShortRead
         self.preparations = FairQueue(threads: preparationThreads, maximumTime: maximumTime / 20)
@@ -153,31 +153,31 @@ final class WorkerPool: @unchecked Sendable {
         job?.stopJob()
     }
 
-    /// Suspends a query until it is its turn to run, or until it has to stop. Call this on the query's own thread.
-    func awaitTurn(of query: RunningQuery, _ stopFlag: StopFlag) {
+    /// Suspends a query until it has a quantum, or until it has to stop. Call this on the query's own thread.
+    func awaitQuantum(of query: RunningQuery, _ stopFlag: StopFlag) {
         let isSuspended = self.condition.withLock {
             switch query.share {
             case .thread(let job):
                 guard self.mayBeLong(query) else { return false }
                 self.queries.finished(job)
-            case .turn(let turn):
+            case .quantum(let quantum):
                 if self.longQueries.count == 0 { return false }
-                self.longQueries.finished(turn)
+                self.longQueries.finished(quantum)
             case .overdue: self.overdue.removeAll { $0 === query }
             case .none: break
             }
             query.share = .none
             self.longQueries.append(query, for: query.owner)
-            self.grantTurns()
+            self.grantQuanta()
             // A short query can use the thread that this one used until now.
             if self.waitingCount > 0 { self.wakeWorker() }
             return true
         }
         guard isSuspended else { return }
         while true {
-            stopFlag.wait(atMost: self.maximumTurn)
+            stopFlag.wait(atMost: self.maximumQuantum)
             let isOver = self.condition.withLock {
-                self.endOverdueTurns()
+                self.endOverdueQuanta()
                 guard case .none = query.share else { return true }
                 guard stopFlag.isSet else { return false }
                 self.longQueries.remove(for: query.owner) { $0 === query }
@@ -187,8 +187,9 @@ final class WorkerPool: @unchecked Sendable {
         }
     }
 
-    /// Whether a query may make its thread available to short queries, and take turns with the long ones. This needs
-    /// another thread, so a connection with several long queries may do this only while there are few in total.
+    /// Whether a query may make its thread available to short queries, and share the processors with the long ones.
+    /// This needs another thread, so a connection with several long queries may do this only while there are few in
+    /// total.
     private func mayBeLong(_ query: RunningQuery) -> Bool {
         let connection = query.owner.connection
         return self.longCount < 4 * self.maximumThreads
@@ -199,31 +200,31 @@ final class WorkerPool: @unchecked Sendable {
     /// The number of long queries, each of which has a thread.
     private var longCount: Int { self.longQueries.total + self.overdue.count }
 
-    /// Passes on the turns that have taken too long. Their queries continue until they can wait for another one.
-    private func endOverdueTurns() {
-        guard let maximumTurn, self.longQueries.count > 0 else { return }
-        for turn in self.longQueries.running(for: maximumTurn, now: .now) {
-            self.longQueries.finished(turn)
-            turn.element.share = .overdue
-            self.overdue.append(turn.element)
+    /// Passes on the quanta that have taken too long. Their queries continue until they can wait for another one.
+    private func endOverdueQuanta() {
+        guard let maximumQuantum, self.longQueries.count > 0 else { return }
+        for quantum in self.longQueries.running(for: maximumQuantum, now: .now) {
+            self.longQueries.finished(quantum)
+            quantum.element.share = .overdue
+            self.overdue.append(quantum.element)
         }
-        self.grantTurns()
+        self.grantQuanta()
     }
 
-    /// Returns the next turn. Every other turn goes to the query that had the fewest, so that a query that takes 100 ms
-    /// need not wait for all endless ones before each of its turns.
-    private func nextTurn() -> FairQueue<RunningQuery>.Running? {
-        self.turnCount.isMultiple(of: 2)
-            ? self.longQueries.popLowest(now: .now) { $0.turnCount } : self.longQueries.popFirst(now: .now)
+    /// Returns the next quantum. Every other quantum goes to the query that had the fewest, so that a query that takes
+    /// 100 ms need not wait for all endless ones before each of its quanta.
+    private func nextQuantum() -> FairQueue<RunningQuery>.Running? {
+        self.quantumCount.isMultiple(of: 2)
+            ? self.longQueries.popLowest(now: .now) { $0.quantumCount } : self.longQueries.popFirst(now: .now)
     }
 
-    /// Wakes the long queries whose turn it is.
-    private func grantTurns() {
-        while let turn = self.nextTurn() {
-            self.turnCount += 1
-            turn.element.turnCount += 1
-            turn.element.share = .turn(turn)
-            turn.element.stopFlag?.wake()
+    /// Wakes the long queries that get the next quanta.
+    private func grantQuanta() {
+        while let quantum = self.nextQuantum() {
+            self.quantumCount += 1
+            quantum.element.quantumCount += 1
+            quantum.element.share = .quantum(quantum)
+            quantum.element.stopFlag?.wake()
         }
     }
 
@@ -285,7 +286,8 @@ final class WorkerPool: @unchecked Sendable {
             // If jobs are still waiting, their clients already use their share of the threads. Those threads run the
             // jobs later, so this thread may wait or end.
             if self.isStopping { break }
-            // Idle threads are woken in turn, so under steady load, none of them would ever wait long enough to end.
+            // Idle threads are woken in rotation, so under steady load, none of them would ever wait long enough to
+            // end.
             if self.idleCount > self.wokenCount, Instant.now - self.lastShortage > self.idleLimit { break }
             self.idleCount += 1
             let isWoken = self.condition.wait(atMost: self.idleLimit)
@@ -333,9 +335,9 @@ final class WorkerPool: @unchecked Sendable {
     private func finished(_ query: RunningQuery) {
         switch query.share {
         case .thread(let job): self.queries.finished(job)
-        case .turn(let turn):
-            self.longQueries.finished(turn)
-            self.grantTurns()
+        case .quantum(let quantum):
+            self.longQueries.finished(quantum)
+            self.grantQuanta()
         case .overdue: self.overdue.removeAll { $0 === query }
         case .none: break
         }
