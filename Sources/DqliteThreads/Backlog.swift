@@ -1,9 +1,9 @@
 /// Decides which calls a queue refuses, so that an overload costs only the excess.
 ///
-/// The queue always serves its oldest call. It is overloaded when a call gets its turn too late to finish, and the
+/// The queue always serves its oldest call. It is overloaded when a call is served too late to finish, and the
 /// queue has not become shorter during that wait. Calls then wait only briefly, until the excess ends.
 ///
-/// Some callers do not state their timeout, and just hang up. Turns count as late if the oldest call does that in most
+/// Some callers do not state their timeout, and just hang up. Grants count as late if the oldest call does that in most
 /// of them.
 ///
 /// Times are seconds since any fixed moment.
@@ -12,7 +12,7 @@ package struct Backlog: Sendable {
     package struct Place: Hashable, Sendable {
         fileprivate let arrival: Double
         fileprivate let timeout: Double
-        fileprivate let earlierTurns: Int
+        fileprivate let earlierGrants: Int
     }
 
     private struct Overload {
@@ -28,23 +28,23 @@ package struct Backlog: Sendable {
         }
     }
 
-    /// The number of turns from which their pace counts. A few long transactions say nothing about the next ones.
+    /// The number of grants from which their pace counts. A few long transactions say nothing about the next ones.
     private static let sample = 8
 
     private let width: Double
-    private var turns = 0
-    private var lastTurn = -Double.infinity
-    /// The longest time without a turn that the oldest call has seen.
+    private var grants = 0
+    private var lastGrant = -Double.infinity
+    /// The longest time without a grant that the oldest call has seen.
     private var pause = (length: 0.0, end: -Double.infinity)
-    /// Rises with each turn in which the oldest call was abandoned, and falls with each other turn.
-    private var abandonedTurns: Int = 0
-    private var isTurnAbandoned: Bool = false
+    /// Rises with each grant in which the oldest call was abandoned, and falls with each other grant.
+    private var abandonedGrants: Int = 0
+    private var isGrantAbandoned: Bool = false
     private var overload: Overload?
     private var nextSearch = -Double.infinity
     /// When an overload may next end on trial, and how long after the last trial that is.
     private var trial = (next: -Double.infinity, interval: 0.0)
 
-    /// - Parameter width: The number of calls that have a turn at the same time.
+    /// - Parameter width: The number of calls that are served at the same time.
     package init(width: Int = 1) { self.width = Double(width) }
 
     /// Returns the time between two searches through a queue, with which they take only a small share of the time.
@@ -52,38 +52,39 @@ package struct Backlog: Sendable {
 
     /// Returns the place of a call that has to wait, for at most `timeout`.
     package func place(at now: Double, timeout: Double) -> Place {
-        Place(arrival: now, timeout: timeout, earlierTurns: self.turns)
+        Place(arrival: now, timeout: timeout, earlierGrants: self.grants)
     }
 
-    /// Records that a caller has hung up whose call has the turn, or is the next one.
-    package mutating func oldestWasAbandoned() { self.isTurnAbandoned = true }
+    /// Records that a caller has hung up whose call is being served, or is the next one.
+    package mutating func oldestWasAbandoned() { self.isGrantAbandoned = true }
 
-    /// Records that a call gets its turn while others remain. Returns `true` if the queue should now pass those to
-    /// ``refuses(_:at:)``, except for the newest one, so that the next turn is not left unused.
+    /// Records that a call is served while others remain. Returns `true` if the queue should now pass those to
+    /// ``refuses(_:at:)``, except for the newest one, so that the next grant is not left unused.
     package mutating func served(_ place: Place, before others: Int, at now: Double) -> Bool {
-        let pause = now - max(self.lastTurn, place.arrival)
+        let pause = now - max(self.lastGrant, place.arrival)
         if pause > self.pause.length || self.pause.end <= place.arrival { self.pause = (pause, now) }
         if self.overload?.lasts(at: now) == false { self.overload = nil }
-        let step: Int = exchange(&self.isTurnAbandoned, with: false) ? 1 : -1
-        self.abandonedTurns = min(max(self.abandonedTurns + step, 0), Self.sample)
+        let step: Int = exchange(&self.isGrantAbandoned, with: false) ? 1 : -1
+        self.abandonedGrants = min(max(self.abandonedGrants + step, 0), Self.sample)
         if self.showsOverload(place, before: others, at: now) {
             // The calls of one kind have used different parts of their timeout before they arrive.
             let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
             self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
         }
-        (self.turns, self.lastTurn) = (self.turns + 1, now)
+        (self.grants, self.lastGrant) = (self.grants + 1, now)
         guard self.overload != nil, now >= self.nextSearch else { return false }
         self.nextSearch = now + Self.searchInterval(for: others)
         return true
     }
 
     private func showsOverload(_ place: Place, before others: Int, at now: Double) -> Bool {
-        let (turns, wait) = (self.turns - place.earlierTurns, now - place.arrival)
-        guard turns >= Self.sample else { return false }
-        let pace = (wait - self.pause.length) / Double(turns)
-        // A call without enough time ends its turn at its deadline, so the turns become just as short as that time.
+        let (grants, wait) = (self.grants - place.earlierGrants, now - place.arrival)
+        guard grants >= Self.sample else { return false }
+        let pace = (wait - self.pause.length) / Double(grants)
+        // A call without enough time ends at its deadline, so the time between grants becomes just as short as that
+        // time.
         let isLate = place.timeout - wait < max(place.timeout / 16, 1.25 * self.width * pace)
-        return (isLate || self.abandonedTurns == Self.sample) && Double(others) * pace > 0.9 * wait
+        return (isLate || self.abandonedGrants == Self.sample) && Double(others) * pace > 0.9 * wait
     }
 
     /// Returns `true` if a waiting call has to fail now.

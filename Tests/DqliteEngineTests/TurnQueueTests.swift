@@ -73,13 +73,13 @@ import Testing
     @Test func nextStatementOfAScriptWaitsForTheEndOfATurn() {
         var queue = self.queue([(other, false), (own, true), (own, true)])
         _ = queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)
-        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
+        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierGrants: 1)
         #expect(self.order(queue) == [2, 3, 9, 1])
         queue.endTurn(of: 0)
         #expect(self.order(queue) == [9, 1, 2, 3])
         // If it is there first, no turn passes it.
         queue = self.queue([(own, true)])
-        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierTurns: 1)
+        _ = queue.request(9, now: self.start, timeout: .seconds(5), earlierGrants: 1)
         #expect(queue.beginTurn(of: 0, on: ObjectIdentifier(self.own), now: self.start)?.tickets == [])
     }
 

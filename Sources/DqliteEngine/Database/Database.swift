@@ -237,13 +237,13 @@ final class Database: AlarmTarget {
     /// Requests the write lock for the session with this number. A session that has to wait is notified by
     /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockTimedOut(_:)``.
     func requestWriteLock(
-        for session: UInt64, timeout: Duration, patience: Duration?, earlierTurns: Int, from origin: WriterQueue.Origin
+        for session: UInt64, timeout: Duration, patience: Duration?, earlierGrants: Int, from origin: WriterQueue.Origin
     ) -> WriterQueue.LockResult {
         self.noteUse()
         let now = self.parts.clock.now
         let result = self.state.withLock {
             $0.queue.request(
-                session, now: now, timeout: timeout, patience: patience, earlierTurns: earlierTurns, from: origin)
+                session, now: now, timeout: timeout, patience: patience, earlierGrants: earlierGrants, from: origin)
         }
         if case .waits = result { self.setAlarm(at: now + timeout) }
         return result

@@ -39,7 +39,7 @@ struct WriterQueue {
     }
 
     /// The number of statements for which a request waits only once. A longer script lets the others catch up.
-    private static let turnsInARow: Int = 16
+    private static let grantsInARow: Int = 16
 
     /// The session that holds the lock, and the time at which it acquired the lock.
     private(set) var holder: (owner: Owner, since: Instant)?
@@ -55,9 +55,9 @@ struct WriterQueue {
     ///
     /// - Parameters:
     ///   - patience: The timeout of the whole request, within which its client would try again.
-    ///   - earlierTurns: How often the same request has had the lock, for earlier statements.
+    ///   - earlierGrants: How often the same request has had the lock, for earlier statements.
     mutating func request(
-        _ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil, earlierTurns: Int = 0,
+        _ owner: Owner, now: Instant, timeout: Duration, patience: Duration? = nil, earlierGrants: Int = 0,
         from origin: Origin = Origin()
     ) -> LockResult {
         guard let holder else {
@@ -69,8 +69,8 @@ struct WriterQueue {
         let place = self.backlog.place(at: Self.seconds(now), timeout: (patience ?? timeout) / .seconds(1))
         let waiter: Waiter = Waiter(
             owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout,
-            place: earlierTurns == 0 ? place : nil, origin: origin)
-        if earlierTurns.isMultiple(of: Self.turnsInARow) {
+            place: earlierGrants == 0 ? place : nil, origin: origin)
+        if earlierGrants.isMultiple(of: Self.grantsInARow) {
             self.waiters.append(waiter)
         } else {
             self.insertAfterTurn(waiter)
@@ -85,7 +85,7 @@ struct WriterQueue {
 
     /// Records that a client has stopped a request that has no timeout. Call this before its session leaves the queue.
     mutating func noteHangUp(of owner: Owner) {
-        // Other waiters are only less patient than those ahead of them, and waste no turn.
+        // Other waiters are only less patient than those ahead of them, and do not get the lock in vain.
         guard self.waiters.count > 0, self.holder?.owner == owner || self.waiters[0].owner == owner else { return }
         self.backlog.oldestWasAbandoned()
     }

@@ -174,12 +174,12 @@ extension StatementRunner {
             // An import may restore a backup of a database that already had such a name.
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
-            defer { execution.turns += 1 }
+            defer { execution.lockRequests += 1 }
             var origin: WriterQueue.Origin = WriterQueue.Origin(connection: self.client)
             if case .begins(let ticket) = execution.context.turn { origin.ticket = ticket }
             switch self.database.requestWriteLock(
                 for: self.number, timeout: self.writeTimeout, patience: execution.context.timeout,
-                earlierTurns: execution.turns, from: origin)
+                earlierGrants: execution.lockRequests, from: origin)
             {
             case .granted: self.holdsWriteLock = true
             case .waits(let ticket): return ticket

@@ -53,10 +53,10 @@ final class FileScan: Sendable {
             }
             // A single node continues, because only its memory may still have all the data. So does one that can still
             // store entries, because the others may need its vote (rule 46).
-            let (isAlone, awaitsTurn) = (
+            let (isAlone, awaitsRepair) = (
                 !self.member.driver.hasOtherVoters, self.member.driver.view.configuration.version >= .databaseRepairs
             )
-            let stops = { @Sendable (isOld: Bool) in !isAlone && !(isOld && awaitsTurn) }
+            let stops = { @Sendable (isOld: Bool) in !isAlone && !(isOld && awaitsRepair) }
             while try await !blocking({ try self.data.log.scan(maximumSize: Self.scanStep, stops: stops) }) {
                 try await Task.sleep(for: pause)
             }
