@@ -28,7 +28,7 @@ import ServiceLifecycle
         if arguments.contains("live") {
             let parts = LiveBenchmark.Part.allCases.filter { arguments.contains($0.rawValue) }
             return try await LiveBenchmark.run(
-                parts.isEmpty ? LiveBenchmark.Part.allCases : parts, turns: Turns(isQuick: isQuick), in: directory,
+                parts.isEmpty ? LiveBenchmark.Part.allCases : parts, rounds: Rounds(isQuick: isQuick), in: directory,
                 logger: logger)
         }
         let database = DqliteDatabase(
@@ -39,7 +39,7 @@ import ServiceLifecycle
         try await self.fill(database)
         let plain = try self.plainSubject(in: directory)
         if arguments.contains("rows") {
-            try await Turns(isQuick: isQuick)
+            try await Rounds(isQuick: isQuick)
                 .compareReads("Read 100 rows", .scan, self.subject("in process", database), plain)
             await services.triggerGracefulShutdown()
             return try await running

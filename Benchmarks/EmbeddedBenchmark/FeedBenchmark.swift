@@ -18,24 +18,25 @@ final class FeedBenchmark: Sendable {
         self.copies = opened
     }
 
-    func run(_ turns: Turns) async throws {
+    func run(_ rounds: Rounds) async throws {
         try await self.copies[0].execute(
             """
             CREATE TABLE event (id INTEGER PRIMARY KEY AUTOINCREMENT, inbox TEXT NOT NULL, text TEXT NOT NULL);
             CREATE INDEX event_inbox ON event (inbox)
             """)
-        Turns.showTitles("CPU us per insert, \(Self.subscribers) subscribers", "with", "without")
+        Rounds.showTitles("CPU us per insert, \(Self.subscribers) subscribers", "with", "without")
         // At the lowest rate, each insert causes a run of the live queries.
         for (title, pause) in [("without pauses", 0), ("5 ms apart", 5), ("50 ms apart", 50)] {
             func measure(isDelivered: Bool) async throws -> Double {
                 // New subscribers may still be busy with their first reads.
-                _ = try await self.insert(for: turns.time, pause: .zero, isDelivered: isDelivered)
-                return try await self.insert(for: turns.time * 2, pause: .milliseconds(pause), isDelivered: isDelivered)
+                _ = try await self.insert(for: rounds.time, pause: .zero, isDelivered: isDelivered)
+                return try await self.insert(
+                    for: rounds.time * 2, pause: .milliseconds(pause), isDelivered: isDelivered)
             }
-            let results: [(Double, Double)] = try await turns.run(
+            let results: [(Double, Double)] = try await rounds.run(
                 { try await self.withSubscribers { try await measure(isDelivered: true) } },
                 { try await measure(isDelivered: false) })
-            Turns.show(title, results, digits: 0)
+            Rounds.show(title, results, digits: 0)
         }
     }
 

@@ -19,10 +19,10 @@ struct InboxBenchmark {
 
     /// The first one leads.
     let copies: [DqliteDatabase]
-    let turns: Turns
+    let rounds: Rounds
     private let counts = Counts()
 
-    init(copies: [DqliteDatabase], turns: Turns) { (self.copies, self.turns) = (copies, turns) }
+    init(copies: [DqliteDatabase], rounds: Rounds) { (self.copies, self.rounds) = (copies, rounds) }
 
     func run() async throws {
         try await self.copies[0].execute(
@@ -43,7 +43,7 @@ struct InboxBenchmark {
             for user in 0..<Self.observers { group.addTask { try await self.observe(user, isFixed: isFixed) } }
             while self.counts.both.results < Self.observers { try await Task.sleep(for: .milliseconds(50)) }
             // The first change of a page wakes each client, whose first result it may have acted upon.
-            let count = Self.insertsPerSecond * self.turns.rounds
+            let count = Self.insertsPerSecond * self.rounds.count
             try await self.insert(count)
             let (before, processor) = (self.counts.both, ProcessFigures.ownProcessorTime())
             try await self.insert(3 * count)

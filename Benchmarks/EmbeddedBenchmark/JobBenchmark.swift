@@ -24,16 +24,16 @@ struct JobBenchmark {
 
     let leader: DqliteDatabase
 
-    func run(_ turns: Turns) async throws {
+    func run(_ rounds: Rounds) async throws {
         let database: DqliteDatabase = try await self.leader.database(named: "jobs")
         try await database.execute("CREATE TABLE outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL)")
-        let results: [(Cost, Cost)] = try await turns.run(
+        let results: [(Cost, Cost)] = try await rounds.run(
             { try await self.measure(in: database, behind: Self.failingRows) },
             { try await self.measure(in: database, behind: 0) })
-        Turns.showTitles("A new job, \(Self.failingRows) failing ones", "with", "without")
-        Turns.show("ms until it starts", results.map { ($0.wait, $1.wait) }, digits: 1)
-        Turns.show("CPU ms of the job", results.map { ($0.ownProcessor, $1.ownProcessor) }, digits: 1)
-        Turns.show("with the retries in the meantime", results.map { ($0.processor, $1.processor) }, digits: 1)
+        Rounds.showTitles("A new job, \(Self.failingRows) failing ones", "with", "without")
+        Rounds.show("ms until it starts", results.map { ($0.wait, $1.wait) }, digits: 1)
+        Rounds.show("CPU ms of the job", results.map { ($0.ownProcessor, $1.ownProcessor) }, digits: 1)
+        Rounds.show("with the retries in the meantime", results.map { ($0.processor, $1.processor) }, digits: 1)
     }
 
     private func measure(in database: DqliteDatabase, behind count: Int) async throws -> Cost {

@@ -35,9 +35,9 @@ struct LiveBenchmark {
 
     private let leader: DqliteDatabase
     private let followers: [DqliteDatabase]
-    private let turns: Turns
+    private let rounds: Rounds
 
-    static func run(_ parts: [Part], turns: Turns, in directory: URL, logger: Logger) async throws {
+    static func run(_ parts: [Part], rounds: Rounds, in directory: URL, logger: Logger) async throws {
         let members = (0..<3).map { _ in DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned()) }
         let copies = members.enumerated().map { index, address in
             let data = directory.appending(path: "copy-\(index)").path
@@ -52,16 +52,16 @@ struct LiveBenchmark {
             throw Failure(message: "no copy leads")
         }
         let term = leader.status?.term
-        let benchmark = Self(leader: leader, followers: copies.filter { $0 !== leader }, turns: turns)
+        let benchmark = Self(leader: leader, followers: copies.filter { $0 !== leader }, rounds: rounds)
         for part in parts {
             switch part {
             case .select: try await benchmark.compareSelects(with: EmbeddedBenchmark.plainSubject(in: directory))
             case .latency: try await benchmark.compareLatency()
             case .observers: try await benchmark.compareInserts()
-            case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
-            case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(turns)
-            case .jobs: try await JobBenchmark(leader: leader).run(turns)
-            case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, turns: turns).run()
+            case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
+            case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(rounds)
+            case .jobs: try await JobBenchmark(leader: leader).run(rounds)
+            case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }
         }
@@ -74,7 +74,7 @@ struct LiveBenchmark {
     private func compareSelects(with plain: OwnSubject) async throws {
         try await self.waitForFollowers()
         let local = EmbeddedBenchmark.subject("follower", self.followers[0].reading(.local))
-        try await self.turns.compareReads("Local select by key", .select, local, plain)
+        try await self.rounds.compareReads("Local select by key", .select, local, plain)
     }
 
     private func waitForFollowers() async throws {
@@ -95,11 +95,12 @@ struct LiveBenchmark {
     }
 
     private func compareLatency() async throws {
-        let results = try await self.turns.run({ try await self.observedLatency() }, { try await self.insertLatency() })
-        Turns.showTitles("Observer on another copy, median us", "observed", "insert alone")
-        Turns.show("from the insert's return", results.map { ($0.fromReturn, $1) }, digits: 0)
-        Turns.show("from the insert's start", results.map { ($0.fromStart, $1) }, digits: 0)
-        Turns.show("the insert itself", results.map { ($0.insert, $1) }, digits: 0)
+        let results = try await self.rounds.run(
+            { try await self.observedLatency() }, { try await self.insertLatency() })
+        Rounds.showTitles("Observer on another copy, median us", "observed", "insert alone")
+        Rounds.show("from the insert's return", results.map { ($0.fromReturn, $1) }, digits: 0)
+        Rounds.show("from the insert's start", results.map { ($0.fromStart, $1) }, digits: 0)
+        Rounds.show("the insert itself", results.map { ($0.insert, $1) }, digits: 0)
     }
 
     /// Returns the ID of the new row.
@@ -110,7 +111,7 @@ struct LiveBenchmark {
     /// Returns the median time of an insert without observers, in microseconds.
     private func insertLatency() async throws -> Double {
         var times: [Duration] = []
-        let end = ContinuousClock.now + self.turns.time
+        let end = ContinuousClock.now + self.rounds.time
         repeat {
             times.append(try await ContinuousClock().measure { _ = try await self.insert() })
         } while ContinuousClock.now < end
@@ -137,7 +138,7 @@ struct LiveBenchmark {
             var iterator = sightings.makeAsyncIterator()
             _ = try await iterator.next()
             var samples: [(start: Instant, end: Instant, seen: Instant)] = []
-            let last = ContinuousClock.now + self.turns.time
+            let last = ContinuousClock.now + self.rounds.time
             repeat {
                 let start = ContinuousClock.now
                 let id = try await self.insert()
@@ -170,13 +171,13 @@ struct LiveBenchmark {
         }
         try await self.waitForFollowers()
         let subject = EmbeddedBenchmark.subject("leader", self.leader)
-        Turns.showTitles("Inserts/s, \(Self.observers) observers", "with", "without")
+        Rounds.showTitles("Inserts/s, \(Self.observers) observers", "with", "without")
         for tasks in [1, 16] {
             func rate() async throws -> Double {
-                try await subject.rate(of: .insert, tasks: tasks, time: self.turns.time)
+                try await subject.rate(of: .insert, tasks: tasks, time: self.rounds.time)
             }
-            let results = try await self.turns.run({ try await self.withObservers(rate) }, rate)
-            Turns.show("\(tasks) at a time", results, digits: 0)
+            let results = try await self.rounds.run({ try await self.withObservers(rate) }, rate)
+            Rounds.show("\(tasks) at a time", results, digits: 0)
         }
     }
 

@@ -22,9 +22,9 @@ struct OverloadBenchmark {
 
     /// The first one leads.
     let copies: [DqliteDatabase]
-    let turns: Turns
+    let rounds: Rounds
 
-    private var length: Duration { self.turns.rounds == 1 ? .seconds(3) : .seconds(30) }
+    private var length: Duration { self.rounds.count == 1 ? .seconds(3) : .seconds(30) }
 
     func run() async throws {
         try await self.copies[0].execute(

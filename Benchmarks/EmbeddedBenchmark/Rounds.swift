@@ -1,13 +1,13 @@
 import BenchmarkSupport
 
-/// The rounds in which the two sides of a comparison take turns.
-struct Turns {
-    let rounds: Int
-    /// The length of one side's turn.
+/// The rounds in which the two sides of a comparison alternate.
+struct Rounds {
+    let count: Int
+    /// The length of one side's part of a round.
     let time: Duration
 
     init(isQuick: Bool) {
-        (self.rounds, self.time) = isQuick ? (1, .milliseconds(100)) : (9, .milliseconds(500))
+        (self.count, self.time) = isQuick ? (1, .milliseconds(100)) : (9, .milliseconds(500))
     }
 
     /// Returns the results of both sides for each round.
@@ -15,7 +15,7 @@ struct Turns {
         _ first: () async throws -> First, _ second: () async throws -> Second
     ) async throws -> [(First, Second)] {
         var results: [(First, Second)] = []
-        for round in 0..<self.rounds {
+        for round in 0..<self.count {
             // Alternate the order, because each side affects the disk and the caches for the next one.
             if round.isMultiple(of: 2) {
                 results.append((try await first(), try await second()))
