@@ -68,7 +68,7 @@ package final class Engine: Sendable {
         /// The oldest index at which the engine knows which databases existed.
         var oldestKnownIndex = LogIndex.zero
         /// The start of each snapshot that is being sent.
-        var copyStarts: [LogIndex] = []
+        var snapshotStarts: [LogIndex] = []
         /// Why the engine was closed, or `nil` if it is open.
         var closeReason: String?
         /// Whether closing has come so far that the engine has forgotten its databases, and must not open them again.

@@ -59,7 +59,7 @@ import Testing
             case .dump: _ = try engine.dump("test").get()
             case .scan: _ = try session.query("SELECT v FROM t WHERE id = 1")
             case .snapshot:
-                let copy = try engine.engine.beginCopy { _ in }
+                let copy = try engine.engine.beginRaftSnapshot { _ in }
                 let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 10_000, alignment: 8)
                 defer { memory.deallocate() }
                 while try copy.nextFile() != nil {
@@ -74,7 +74,7 @@ import Testing
         #expect(engine.log.now.entries.count == entries)
         #expect(Array(engine.engine.damage.keys) == [DatabaseKey("test")])
         #expect(failure { try engine.session() }?.message == error?.message)
-        #expect(failure { try engine.engine.beginCopy { _ in } } != nil)
+        #expect(failure { try engine.engine.beginRaftSnapshot { _ in } } != nil)
         #expect(try engine.session("other").query("SELECT count(*) FROM t").rows == [[.integer(2000)]])
     }
 
@@ -150,7 +150,7 @@ import Testing
         let first = try Self.filled()
         try FileManager.default.copyItem(atPath: first.directory + "/test", toPath: first.directory + "/stray")
         let engine = try TestEngine(after: first)
-        let copy = try engine.engine.beginCopy { _ in }
+        let copy = try engine.engine.beginRaftSnapshot { _ in }
         var names: [String] = []
         while let file = try copy.nextFile() {
             names.append(file.name)

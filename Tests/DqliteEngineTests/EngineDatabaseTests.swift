@@ -328,7 +328,7 @@ struct EngineDatabaseTests {
         let engine = try TestEngine(after: first)
         let elsewhere = engine.directory + "-moved"
         try FileManager.default.moveItem(atPath: engine.directory, toPath: elsewhere)
-        #expect(failure { try engine.engine.beginCopy { _ in }.nextFile() }?.code == 11)
+        #expect(failure { try engine.engine.beginRaftSnapshot { _ in }.nextFile() }?.code == 11)
         try FileManager.default.moveItem(atPath: elsewhere, toPath: engine.directory)
     }
 

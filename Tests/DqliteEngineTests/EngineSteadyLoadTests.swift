@@ -80,7 +80,7 @@ struct EngineSteadyLoadTests {
             try engine.delete(name).get()
             while engine.engine.openDatabaseCount > 0 { sched_yield() }
         }
-        var copy: EngineCopy? = try engine.engine.beginCopy { _ in }
+        var copy: RaftSnapshot? = try engine.engine.beginRaftSnapshot { _ in }
         try withExtendedLifetime(copy) { for number in 0..<3 { try createAndDelete("held-\(number)") } }
         #expect(engine.engine.state.withLock { $0.keys.count } == 3)
         copy = nil

@@ -16,9 +16,9 @@ extension Engine {
     ///     not block or call the engine.
     /// - Throws: An error if the engine is closed or has not recovered, or if a database is damaged and there is no
     ///   `logStart`.
-    package func beginCopy(
+    package func beginRaftSnapshot(
         reportingLossesWith logStart: LogIndex? = nil, keepEntries: (LogIndex) -> Void
-    ) throws(EngineError) -> EngineCopy {
+    ) throws(EngineError) -> RaftSnapshot {
         let damage = self.damage
         if logStart == nil, let problem = damage.values.min() {
             throw EngineError(code: FailureCode.corrupt, message: problem)
@@ -27,7 +27,7 @@ extension Engine {
             try Self.checkOpen(state)
             let start = self.savedIndex(&state)
             keepEntries(start)
-            state.copyStarts.append(start)
+            state.snapshotStarts.append(start)
             var oldestUsable: [DatabaseKey: LogIndex] = [:]
             for key in damage.keys {
                 let done = state.progress(of: key)?.done ?? .zero
@@ -36,14 +36,14 @@ extension Engine {
             // A receiver that refuses a loss does so before it has stored any large file.
             return (start, damage.keys.sorted() + state.keys.subtracting(damage.keys).sorted(), oldestUsable)
         }
-        return EngineCopy(of: self, start: start, names: names, lost: Set(damage.keys), oldestUsable: oldestUsable)
+        return RaftSnapshot(of: self, start: start, names: names, lost: Set(damage.keys), oldestUsable: oldestUsable)
     }
 
     /// Begins a snapshot of one database, for a node whose own copy is damaged. That node takes the entries after the
     /// start from its own log. The snapshot reports the database as lost if this node has no good copy.
     ///
     /// - Parameter withholding: Whether to report the database as lost in any case.
-    package func beginCopy(of key: DatabaseKey, withholding: Bool) throws(EngineError) -> EngineCopy {
+    package func beginRaftSnapshot(of key: DatabaseKey, withholding: Bool) throws(EngineError) -> RaftSnapshot {
         let (start, isLost, database) = try self.state.withLock { state throws(EngineError) in
             if !state.isRecovering { try Self.checkOpen(state) }
             // This brings the applied index up to date.
@@ -53,12 +53,12 @@ extension Engine {
             let saved = min(state.appliedIndex, needed?.previous ?? state.appliedIndex)
             let isLost = withholding || saved == .zero || state.isRecovering || self.problem(of: key) != nil
             let start = max(saved, LogIndex(1))
-            state.copyStarts.append(start)
+            state.snapshotStarts.append(start)
             return (start, isLost, database)
         }
         // If the start is too old for the receiver, its next attempt gets a newer one.
         database?.hastenCheckpoint()
-        return EngineCopy(of: self, start: start, names: [key], lost: isLost ? [key] : [])
+        return RaftSnapshot(of: self, start: start, names: [key], lost: isLost ? [key] : [])
     }
 
     /// Returns the index at which a snapshot of one database will start after the next checkpoint, or `nil` if this
@@ -81,15 +81,15 @@ extension Engine {
     package var oldestSnapshotStart: LogIndex { self.state.withLock { self.savedIndex(&$0) } }
 
     /// Records that the snapshot with this start has ended.
-    func endCopy(start: LogIndex) {
+    func endRaftSnapshot(start: LogIndex) {
         self.state.withLock { state in
-            if let position = state.copyStarts.firstIndex(of: start) { state.copyStarts.remove(at: position) }
+            if let position = state.snapshotStarts.firstIndex(of: start) { state.snapshotStarts.remove(at: position) }
         }
     }
 
     /// Forgets the databases that were deleted up to `saved`, unless a snapshot begins before their deletion.
     func forgetDeletedDatabases(through saved: LogIndex, _ state: inout State) {
-        let limit = state.copyStarts.reduce(saved, min)
+        let limit = state.snapshotStarts.reduce(saved, min)
         guard !state.isRecovering else { return }
         for key in state.emptyKeys where state.databases[key] == nil {
             guard let progress = state.checkpoints[key], progress.intent <= limit else { continue }

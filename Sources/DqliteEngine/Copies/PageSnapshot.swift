@@ -33,14 +33,14 @@ package final class PageSnapshot {
         self.digest = state.digest
         self.isBlank = state.is_blank
         self.start = database.parts.clock.now
-        database.state.withLock { $0.checkpoint.copyStarts.append(self.start) }
+        database.state.withLock { $0.checkpoint.snapshotStarts.append(self.start) }
     }
 
     deinit {
         rp_copy_end(self.handle)
         self.database.state.withLock { state in
-            guard let position = state.checkpoint.copyStarts.firstIndex(of: self.start) else { return }
-            state.checkpoint.copyStarts.remove(at: position)
+            guard let position = state.checkpoint.snapshotStarts.firstIndex(of: self.start) else { return }
+            state.checkpoint.snapshotStarts.remove(at: position)
         }
     }
 

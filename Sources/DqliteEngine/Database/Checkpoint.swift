@@ -27,7 +27,7 @@ struct CheckpointState {
     /// Whether writers have to wait because there are too many pages in memory.
     var holdsWriters = false
     /// The times at which the open ``PageSnapshot``s began.
-    var copyStarts: [Instant] = []
+    var snapshotStarts: [Instant] = []
     /// Whether the file is damaged or a sync has failed. After that, the contents of the file are unknown, and another
     /// sync could report success although data was lost.
     private(set) var isBroken = false

@@ -43,7 +43,7 @@ extension Database {
     /// Returns `true` if there are so many pages in memory that writers must wait, even if no checkpoint can run.
     /// They get some room while the engine ends the oldest reader. It cannot end a copy.
     private func isFull(_ statistics: rp_statistics, _ checkpoint: CheckpointState) -> Bool {
-        statistics.memory >= (checkpoint.copyStarts.isEmpty ? 2 : 1) * self.policy.hardMemoryLimit
+        statistics.memory >= (checkpoint.snapshotStarts.isEmpty ? 2 : 1) * self.policy.hardMemoryLimit
     }
 
     /// The usual pause after a checkpoint that made no progress.
@@ -234,7 +234,9 @@ extension Database {
     /// Closes the oldest snapshot, because it prevents pages from being copied into the file.
     private func closeOldestSnapshot(_ pages: Int) {
         let now = self.parts.clock.now
-        let (sessions, copyStart) = self.state.withLock { (Array($0.sessions.values), $0.checkpoint.copyStarts.min()) }
+        let (sessions, copyStart) = self.state.withLock {
+            (Array($0.sessions.values), $0.checkpoint.snapshotStarts.min())
+        }
         let oldest = sessions.compactMap { session in session.snapshotStart.map { (session, $0) } }
             .min { $0.1 < $1.1 }
         // A snapshot that was just opened is not the cause, and neither is one that is newer than a copy.

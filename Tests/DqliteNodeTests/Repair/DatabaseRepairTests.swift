@@ -450,7 +450,7 @@ import Testing
                 defer { log.close() }
                 let file = try FetchedFile(of: DatabaseKey("test"), in: directory)
                 try file.createBlank()
-                var check = CopyCheck(file.key)
+                var check = SnapshotCheck(file.key)
                 check.add(page: DatabaseFile.blankPage)
                 let progress = CheckpointProgress(intent: log.lastIndex, done: log.lastIndex, digest: check.digest)
                 if steps >= 1 { try file.commit(progress, in: log) }
@@ -482,7 +482,7 @@ import Testing
             let log = try Log(directory: path + "/log")
             defer { log.close() }
             func digest(of file: [UInt8], through last: Int) throws -> UInt64 {
-                var check = CopyCheck(key)
+                var check = SnapshotCheck(key)
                 for start in stride(from: 0, to: file.count, by: 4096) {
                     check.add(page: Array(file[start..<start + 4096]))
                 }

@@ -184,7 +184,7 @@ import Testing
         let before = try #require(node.log?.status.lastIndex)
         try client.exec("CREATE TABLE t (a)")
         try client.exec("INSERT INTO t VALUES (1)")
-        let copy = try engine.beginCopy { #expect($0 == before) }
+        let copy = try engine.beginRaftSnapshot { #expect($0 == before) }
         #expect(copy.start == before)
         #expect(copy.size == 0)
         #expect(try copy.nextFile() == nil)
@@ -195,12 +195,12 @@ import Testing
     func engineCloses() throws {
         let (leader, _) = try Self.leader()
         let engine = try #require(leader.engine)
-        let copy = try engine.beginCopy { _ in }
+        let copy = try engine.beginRaftSnapshot { _ in }
         #expect(try copy.nextFile()?.name == Self.name)
         engine.close(because: "the databases are replaced")
         let error = #expect(throws: EngineError.self) { try copy.endFile() }
         #expect(error?.message == "the databases are replaced")
-        #expect(throws: EngineError.self) { try engine.beginCopy { _ in } }
+        #expect(throws: EngineError.self) { try engine.beginRaftSnapshot { _ in } }
     }
 
     @Test("replacing the databases interrupts reads with a reason")
@@ -240,7 +240,7 @@ import Testing
             let rejection = #expect(throws: EngineError.self) { try follower.session(Self.name) }
             #expect(rejection?.message == "the node has not recovered yet")
             #expect(throws: EngineError.self) { try follower.dump(Self.name) }
-            #expect(throws: EngineError.self) { try engine.beginCopy { _ in } }
+            #expect(throws: EngineError.self) { try engine.beginRaftSnapshot { _ in } }
             try Self.catchUpAfterRejection(follower, leader)
             return nil
         }
@@ -276,7 +276,7 @@ import Testing
         defer { engine.close() }
         try engine.redo(log, through: LogIndex(500))
         try engine.finishRecovery()
-        #expect(try engine.beginCopy { _ in }.start == LogIndex(500))
+        #expect(try engine.beginRaftSnapshot { _ in }.start == LogIndex(500))
     }
 
     @Test("sessions that are accepted too early see a partial transaction")

@@ -32,7 +32,7 @@ struct SnapshotContent {
     ) throws {
         let (engine, log) = (node.engine!, node.log!)
         var held: LogIndex?
-        let copy = try engine.beginCopy { held = $0 }
+        let copy = try engine.beginRaftSnapshot { held = $0 }
         precondition(held == copy.start, "the engine reported a different start index")
         self.metadata = Self.metadata(at: copy.start, term: log.term(of: copy.start)!)
         var buffer = [UInt8](repeating: 0, count: chunkSize)
@@ -57,7 +57,7 @@ struct SnapshotContent {
             configurationIndex: LogIndex(min(1, index.rawValue)))
     }
 
-    private static func read(_ copy: EngineCopy, into buffer: inout [UInt8]) throws -> Int {
+    private static func read(_ copy: RaftSnapshot, into buffer: inout [UInt8]) throws -> Int {
         let result = buffer.withUnsafeMutableBytes { bytes -> Result<Int, EngineError> in
             do throws(EngineError) { return .success(try copy.read(into: bytes)) } catch { return .failure(error) }
         }

@@ -54,7 +54,7 @@ import Testing
     func transferWhileWriting() async throws {
         let (leader, client) = try SnapshotConsistencyTests.leader(rows: 20)
         let (engine, log) = try (#require(leader.engine), #require(leader.log))
-        let copy = try engine.beginCopy { _ in }
+        let copy = try engine.beginRaftSnapshot { _ in }
         let metadata = SnapshotContent.metadata(at: copy.start, term: try #require(log.term(of: copy.start)))
         let follower = try SnapshotFollower()
         #expect(try follower.open() == nil)

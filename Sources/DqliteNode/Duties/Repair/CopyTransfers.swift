@@ -20,7 +20,7 @@ struct CopyTransfers: Sendable {
             throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
         }
         let logStart = self.member.driver.repairsSingleDatabases ? self.data.log.firstIndex.previous : nil
-        let copy = try engine.beginCopy(reportingLossesWith: logStart, keepEntries: keepEntries)
+        let copy = try engine.beginRaftSnapshot(reportingLossesWith: logStart, keepEntries: keepEntries)
         return (copy.start, EngineSnapshotSource(copy))
     }
 
@@ -81,7 +81,7 @@ struct CopyTransfers: Sendable {
             do throws(EngineError) {
                 try Engine.checkFileName(name)
                 let key = DatabaseKey(name)
-                return try engine.beginCopy(of: key, withholding: self.withholds(key, from: node))
+                return try engine.beginRaftSnapshot(of: key, withholding: self.withholds(key, from: node))
             } catch {
                 self.repairs.endSending(to: node)
                 throw SnapshotError(.engine, error.message)

@@ -147,8 +147,8 @@ struct DatabaseRepair: Sendable {
     }
 
     /// Returns the state of a file after the entries up to its intent. Throws unless that has the digest of the copy.
-    private func check(_ file: FetchedFile, _ copy: Copy) async throws -> CopyCheck {
-        var check = CopyCheck(self.key, definitions: copy.definitions)
+    private func check(_ file: FetchedFile, _ copy: Copy) async throws -> SnapshotCheck {
+        var check = SnapshotCheck(self.key, definitions: copy.definitions)
         let count = try await blocking { try PageFile(reading: file.path).size / PageFile.pageSize }
         for first in stride(from: 1, through: count, by: Self.step / PageFile.pageSize) {
             check = try await blocking { [check] in
@@ -175,7 +175,7 @@ struct DatabaseRepair: Sendable {
     /// at that index, unless the snapshot starts there or later (rule 25).
     private func lastChange(of copy: Copy) async throws -> LogIndex {
         let start = self.engine.oldestSnapshotStart
-        var check = CopyCheck(self.key)
+        var check = SnapshotCheck(self.key)
         try await self.forEachStep(after: start, through: copy.intent) { entries in
             for entry in entries { check.add(entry) }
         }

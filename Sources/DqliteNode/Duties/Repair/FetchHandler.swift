@@ -12,7 +12,7 @@ final class FetchHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// The maximum size of the message without its first two words, in bytes.
     private static let maximumSize: UInt64 = 4096
 
-    private let open: @Sendable (String) throws(SnapshotError) -> EngineCopy
+    private let open: @Sendable (String) throws(SnapshotError) -> RaftSnapshot
     private let ended: @Sendable () -> Void
     /// The received bytes, or `nil` once the message is complete.
     private var received: ByteBuffer? = ByteBuffer()
@@ -22,7 +22,7 @@ final class FetchHandler: ChannelInboundHandler, RemovableChannelHandler {
     ///   - open: Begins the copy of a database. May block on disk I/O.
     ///   - ended: Called once after `open` has succeeded, when the transfer is over.
     init(
-        open: @escaping @Sendable (String) throws(SnapshotError) -> EngineCopy, ended: @escaping @Sendable () -> Void
+        open: @escaping @Sendable (String) throws(SnapshotError) -> RaftSnapshot, ended: @escaping @Sendable () -> Void
     ) {
         (self.open, self.ended) = (open, ended)
     }
@@ -51,7 +51,7 @@ final class FetchHandler: ChannelInboundHandler, RemovableChannelHandler {
             .assumeIsolated().whenComplete { self.respond(with: $0, on: channel) }
     }
 
-    private func respond(with result: Result<EngineCopy, any Error>, on channel: any Channel) {
+    private func respond(with result: Result<RaftSnapshot, any Error>, on channel: any Channel) {
         switch result {
         case .success(let copy):
             channel.closeFuture.whenComplete { [ended] _ in ended() }

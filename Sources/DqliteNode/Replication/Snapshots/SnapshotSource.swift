@@ -15,10 +15,10 @@ package protocol SnapshotSource: Sendable {
 
 /// A piece of a snapshot.
 package enum SnapshotPiece: Hashable, Sendable {
-    /// The start of a file. See ``EngineCopy/File``.
+    /// The start of a file. See ``RaftSnapshot/File``.
     case file(name: String, size: Int, oldestUsableCopy: LogIndex? = nil)
     case bytes(ByteBuffer)
-    /// The end of a file, which may contain pages of entries up to `intent`. See ``EngineCopy/FileEnd``.
+    /// The end of a file, which may contain pages of entries up to `intent`. See ``RaftSnapshot/FileEnd``.
     case fileEnd(intent: LogIndex, digest: UInt64 = 0, definitions: [UInt8] = [])
     /// The end of the snapshot.
     case end(newestIntent: LogIndex)
@@ -26,10 +26,10 @@ package enum SnapshotPiece: Hashable, Sendable {
 
 /// Returns the database files of an engine in pieces.
 package final class EngineSnapshotSource: SnapshotSource {
-    private let copy: EngineCopy
+    private let copy: RaftSnapshot
     private let isInFile = Mutex(false)
 
-    package init(_ copy: EngineCopy) { self.copy = copy }
+    package init(_ copy: RaftSnapshot) { self.copy = copy }
 
     package var size: Int { self.copy.size }
 

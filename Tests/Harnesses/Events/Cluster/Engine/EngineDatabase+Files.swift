@@ -99,6 +99,6 @@ extension EngineDatabase {
     func beginSnapshot() -> (start: LogIndex, source: any SnapshotSource)? {
         guard let engine = self.engine, self.isOpen else { return nil }
         // The closure does not need to keep log entries, because the node registers the snapshot in the same event.
-        return (try? engine.beginCopy { _ in }).map { ($0.start, EngineSnapshotSource($0)) }
+        return (try? engine.beginRaftSnapshot { _ in }).map { ($0.start, EngineSnapshotSource($0)) }
     }
 }

@@ -12,7 +12,7 @@ internal import Synchronization
 ///
 /// Use the snapshot on one thread at a time. Its methods may wait for the disk. For each file, call ``nextFile()``,
 /// then ``read(into:)`` until it returns 0, then ``endFile()``. Call ``finish()`` at the end.
-package final class EngineCopy: Sendable {
+package final class RaftSnapshot: Sendable {
     /// A file of the snapshot.
     package struct File: Hashable, Sendable {
         /// The name of the database.
@@ -90,7 +90,7 @@ package final class EngineCopy: Sendable {
         if case .stored(let database) = self.state.withLock({ $0.current })?.content {
             self.engine.endUse(of: database)
         }
-        self.engine.endCopy(start: self.start)
+        self.engine.endRaftSnapshot(start: self.start)
     }
 
     /// Opens the next file, or returns `nil` if there are no more.

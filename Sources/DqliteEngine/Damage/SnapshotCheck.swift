@@ -5,7 +5,7 @@ package import DqliteRaft
 ///
 /// Add all pages of the file, and then the entries from the start of the copy to its intent. The check follows the
 /// pager: only the last part of a batch has an effect, and pages beyond the size in page 1 are dropped.
-package struct CopyCheck: Sendable {
+package struct SnapshotCheck: Sendable {
     private let key: DatabaseKey
     private var checksums: [UInt32] = []
     /// The size in the header of the file, or zero if the header has none.
