@@ -39,7 +39,7 @@ import Testing
             allowed: [
                 "Backoff.swift", "Watchers.swift", "DqliteDatabase.swift",
                 "BackupSchedule.swift", "DqliteNode+Figures.swift", "Enrollment.swift", "Enrollment+Removal.swift",
-                "MemberChanges.swift", "MemberChanges+Watch.swift", "VersionRaiser.swift", "CopyWatch.swift",
+                "MemberChanges.swift", "MemberChanges+Watch.swift", "VersionRaiser.swift", "ReplicaWatch.swift",
                 "FileScan.swift", "NodeSecurity.swift", "Uploads.swift",
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(

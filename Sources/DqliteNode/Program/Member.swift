@@ -26,12 +26,12 @@ final class Member: Sendable {
     let uploads: Uploads
     let enrollment: Enrollment
     let changes: MemberChanges
-    let transfers: CopyTransfers
+    let transfers: ReplicaTransfers
     let backup: BackupKeeper
     let reporter: Reporter
     let maximumMessageSize: Int
     private let versions: VersionRaiser
-    private let copies: CopyWatch
+    private let copies: ReplicaWatch
     private let scan: FileScan
     private let repairer: Repairer
     private let configuration: DqliteNodeConfiguration
@@ -107,8 +107,8 @@ final class Member: Sendable {
             member: member, consensus: configuration.consensus, work: surroundings.watchers.work,
             backup: self.backup.status)
         self.versions = VersionRaiser(member: member, delay: configuration.consensus.upgradeDelay)
-        self.transfers = CopyTransfers(member: member, data: data, repairs: DatabaseRepairs())
-        self.copies = CopyWatch(member: member, data: data, repairs: self.transfers.repairs)
+        self.transfers = ReplicaTransfers(member: member, data: data, repairs: DatabaseRepairs())
+        self.copies = ReplicaWatch(member: member, data: data, repairs: self.transfers.repairs)
         self.scan = FileScan(member, data)
         self.repairer = Repairer(self.transfers, tasks: self.tasks, maximumLogSize: configuration.log.maximumLogSize)
         self.reporter = Reporter(

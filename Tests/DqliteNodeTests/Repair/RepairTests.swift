@@ -67,7 +67,7 @@ import Testing
                 let database = DatabaseDigest(name: "a", digest: digest ?? 0, damage: digest == 0 ? "damaged" : "")
                 return CopyReport(serverID: UInt64(position + 1), index: 7, databases: digest == nil ? [] : [database])
             }
-            return CopyComparison(reports, at: 7, voters: voters).differences.map(\.majority)
+            return ReplicaComparison(reports, at: 7, voters: voters).differences.map(\.majority)
         }
         #expect(majority([5, 5, 5], voters: [1, 2, 3]) == [])
         #expect(majority([5, 0, 5], voters: [1, 2, 3]) == [])

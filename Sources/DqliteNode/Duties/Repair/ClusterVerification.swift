@@ -53,7 +53,7 @@ package struct ClusterVerification: Sendable {
         where !reports.contains(where: { $0.serverID == server.serverID && $0.index == index && index > 0 }) {
             self.report(server, "cannot be compared, because it lags behind the others")
         }
-        for difference in CopyComparison(reports, at: index, voters: voters).differences {
+        for difference in ReplicaComparison(reports, at: index, voters: voters).differences {
             let name = difference.database.name.debugDescription
             self.problems.append("the copies of \(name) differ; these agree: \(difference.description)")
         }

@@ -28,13 +28,13 @@ struct DatabaseRepair: Sendable {
     private static let polling = Backoff(first: .milliseconds(1), longest: .milliseconds(100))
 
     private let key: DatabaseKey
-    private let transfers: CopyTransfers
+    private let transfers: ReplicaTransfers
     private let engine: Engine
     /// The log keeps all entries of the database after this index.
     private let oldestStart: LogIndex
 
     /// Closes the database.
-    init(of key: DatabaseKey, in engine: Engine, _ transfers: CopyTransfers) async throws {
+    init(of key: DatabaseKey, in engine: Engine, _ transfers: ReplicaTransfers) async throws {
         var start: LogIndex?
         try await Self.polling.retry {
             start = try await blocking { try engine.closeDamaged(key) }

@@ -8,12 +8,12 @@ import NIOCore
 
 /// Repairs damaged databases one by one, while the node keeps its log, its vote, and its other databases (rule 45).
 final class Repairer: Sendable {
-    private let transfers: CopyTransfers
+    private let transfers: ReplicaTransfers
     private let tasks: TaskOwner
     /// The size of the log above which it gives up the entries that a damaged database lacks, in bytes.
     private let maximumLogSize: Int
 
-    init(_ transfers: CopyTransfers, tasks: TaskOwner, maximumLogSize: Int) {
+    init(_ transfers: ReplicaTransfers, tasks: TaskOwner, maximumLogSize: Int) {
         (self.transfers, self.tasks, self.maximumLogSize) = (transfers, tasks, maximumLogSize)
     }
 

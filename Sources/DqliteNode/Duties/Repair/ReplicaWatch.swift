@@ -7,7 +7,7 @@ import NIOCore
 import Synchronization
 
 /// Describes this node's databases to others, and compares them with those of the other members (rule 45).
-struct CopyWatch: Sendable {
+struct ReplicaWatch: Sendable {
     let member: Membership
     let data: LocalData
     let repairs: DatabaseRepairs
@@ -42,7 +42,7 @@ struct CopyWatch: Sendable {
 
     /// The result of asking the other members.
     private struct Round {
-        var differences: [CopyComparison.Difference] = []
+        var differences: [ReplicaComparison.Difference] = []
         /// Whether all members have taken part.
         var isComplete = false
         /// Whether most voters have the same copies as this node, or are too old to ever tell.
@@ -60,7 +60,7 @@ struct CopyWatch: Sendable {
     ///
     /// If the node awaits its first comparison, it serves clients after that, or 3 seconds after it knows a leader.
     func compareCopiesRegularly() async throws {
-        var suspected: [CopyComparison.Difference] = []
+        var suspected: [ReplicaComparison.Difference] = []
         var (reminder, withoutLeader) = (ContinuousClock.now, ContinuousClock.now)
         var pause = Duration.seconds(1)
         while true {
@@ -103,7 +103,7 @@ struct CopyWatch: Sendable {
                 return copy.clusterNumber == own.clusterNumber && copy.index == own.index ? copy : nil
             } + [own]
         let voters = configuration.voters.map(\.rawValue)
-        let differences = CopyComparison(reports, at: own.index, voters: voters).differences
+        let differences = ReplicaComparison(reports, at: own.index, voters: voters).differences
         let isShared =
             Quorum.isMajority(reports.count { voters.contains($0.serverID) }, of: voters.count)
             && differences.allSatisfy { $0.majority?.contains(own.serverID) == true }
@@ -112,7 +112,7 @@ struct CopyWatch: Sendable {
             isAccepted: isShared || 2 * responses.values.count { $0 == CopyReport() } >= voters.count)
     }
 
-    private func handle(_ difference: CopyComparison.Difference, logs: Bool) {
+    private func handle(_ difference: ReplicaComparison.Difference, logs: Bool) {
         guard difference.majority?.contains(self.member.id.rawValue) == false,
             difference.groups.contains(where: { $0.contains(self.member.id.rawValue) })
         else {

@@ -7,7 +7,7 @@ import NIOCore
 import Synchronization
 
 /// Decides which copies this node gives away or gives up, and transfers single databases as snapshots (rule 45).
-struct CopyTransfers: Sendable {
+struct ReplicaTransfers: Sendable {
     let member: Membership
     let data: LocalData
     let repairs: DatabaseRepairs

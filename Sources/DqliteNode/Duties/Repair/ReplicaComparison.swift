@@ -2,7 +2,7 @@ import DqliteProtocol
 import DqliteRaft
 
 /// Compares the reports of a cluster's members about the same log index.
-struct CopyComparison: Sendable {
+struct ReplicaComparison: Sendable {
     /// A database whose copies are not all the same.
     struct Difference: Hashable, Sendable {
         var database: DatabaseKey
