@@ -96,7 +96,7 @@ extension Engine {
 
     /// Returns `true` if the last completion of a proposal could not apply its committed entry. Pass that entry to
     /// ``attempt(_:)`` before any other.
-    package func takeUnappliedBatch() -> Bool { self.parts.unappliedBatch.exists.exchange(false, ordering: .acquiring) }
+    package func takeUnappliedGroup() -> Bool { self.parts.unappliedGroup.exists.exchange(false, ordering: .acquiring) }
 
     /// The index up to which all entries are known to be applied.
     package var appliedIndex: LogIndex { self.state.withLock { $0.appliedIndex } }

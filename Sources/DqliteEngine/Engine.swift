@@ -431,7 +431,7 @@ package final class Engine: Sendable {
         guard let entry = state.databases[key], entry.sessions == 0, entry.database !== state.applying,
             // The last write of a closed session may still be committed, which creates the database. Therefore, check
             // `isUnsettled` before `exists`.
-            !entry.database.isUnsettled, !entry.database.state.withLock({ $0.hasUnfinishedBatch }),
+            !entry.database.isUnsettled, !entry.database.state.withLock({ $0.hasUnfinishedGroup }),
             !entry.database.exists, entry.database.close()
         else { return }
         state.databases[key] = nil
@@ -518,8 +518,8 @@ package final class Engine: Sendable {
             state.isClosed = true
             return exchange(&state.databases, with: [:]).values.map(\.database)
         }
-        // A thread may still apply an entry, or hold the batch whose commit it has just reported. If it does not finish
-        // in time, the file stays open until the process ends.
+        // A thread may still apply an entry, or hold the commit group whose commit it has just reported. If it does not
+        // finish in time, the file stays open until the process ends.
         for database in open {
             while self.state.withLock({ $0.applying === database }) || !database.close(), Instant.now < end {
                 usleep(1000)

@@ -14,7 +14,7 @@ package struct EngineConfiguration: Sendable {
     /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
     /// microseconds and do not wait for the disk. A write can wait for a few pages that are not in memory.
     package var callerMayRunSQL: @Sendable () -> Bool = { true }
-    /// The maximum number of batches that a database has in flight. A value above 1 helps if replication takes
+    /// The maximum number of commit groups that a database has in flight. A value above 1 helps if replication takes
     /// milliseconds.
     package var batchesInFlight = 1
     /// The maximum total size of the pages that a transaction changes, in bytes. A larger transaction fails with
@@ -142,14 +142,14 @@ package struct EngineConfiguration: Sendable {
     /// The name of this node in messages for clients.
     package var nodeName = "this node"
 
-    /// The limit for a transaction in a cluster without parts, and for the pages that wait for a batch, in bytes.
+    /// The limit for a transaction in a cluster without parts, and for the pages that wait for a group, in bytes.
     package var maximumEntrySize = 64 << 20
     /// The number of pages in a part. With its header, a part fits into a message of 1 MiB.
     package var partPages = 248
     /// The number of pages of a transaction above which it keeps them on the disk.
     package var memoryPages = 4096
-    /// Whether a database exceeds ``batchesInFlight`` while commits are slow, and lets batches wait for queued writers.
-    package var pacesBatches = true
+    /// Whether a database exceeds ``batchesInFlight`` while commits are slow, and lets groups wait for queued writers.
+    package var pacesGroups = true
     /// Whether a statement may exceed ``maximumTemporarySize`` by twice the size of its database.
     package var temporarySizeGrows = true
 

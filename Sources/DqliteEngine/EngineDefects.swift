@@ -7,7 +7,7 @@
 
         package init(rawValue: Int) { self.rawValue = rawValue }
 
-        /// Proposes batches of an overlay that belongs to an earlier term.
+        /// Proposes commit groups of an overlay that belongs to an earlier term.
         package static let ignoresTerm = EngineDefects(rawValue: 1)
         /// Sends responses without waiting until the changes that they show are committed.
         package static let respondsBeforeCommit = EngineDefects(rawValue: 2)
@@ -23,7 +23,7 @@
         package static let omitsDeletedDatabases = EngineDefects(rawValue: 64)
         /// Lets live queries keep waiting for changes of a damaged database.
         package static let hidesDamageFromObservers = EngineDefects(rawValue: 128)
-        /// Compares each batch alone with the free space.
+        /// Compares each group alone with the free space.
         package static let reservesNoSpace = EngineDefects(rawValue: 256)
         /// Lets ROLLBACK succeed without waiting for the transactions that early responses have shown.
         package static let confirmsEarlyResponses = EngineDefects(rawValue: 512)

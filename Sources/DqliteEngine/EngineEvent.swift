@@ -15,7 +15,7 @@ package enum EngineEvent: Sendable {
     /// Writes that were not replicated were discarded. Their clients received errors. This event does not occur if the
     /// log has no disk space, because there would be one for each write. The ``Replicator`` reports that instead.
     case overlayLost(database: String, reason: String)
-    /// Another part of a large batch is committed, so that `done` of its `total` bytes are.
+    /// Another part of a large commit group is committed, so that `done` of its `total` bytes are.
     case progressed(database: String, done: Int, total: Int)
     case session(SessionEvent)
     /// The node cannot continue and must be stopped.

@@ -48,7 +48,7 @@ extension Database {
     }
 }
 
-/// Whether a database has failed to apply a committed batch of this node.
-final class UnappliedBatch: Sendable {
+/// Whether a database has failed to apply a committed commit group of this node.
+final class UnappliedGroup: Sendable {
     let exists = Atomic<Bool>(false)
 }

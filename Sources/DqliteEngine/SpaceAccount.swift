@@ -5,7 +5,7 @@ struct SpaceAccount: Sendable {
     /// A database file, and the sizes that it may have to reach.
     struct File {
         var size: Int
-        /// The size after the newest batch that this node has proposed, or is about to.
+        /// The size after the newest commit group that this node has proposed, or is about to.
         var claimed = 0
         /// The largest size after one of the ``SpaceAccount/entries``.
         var stored = 0
@@ -59,8 +59,8 @@ struct SpaceAccount: Sendable {
     var storedIndex = LogIndex(.max)
     /// The last entry that was stored without the space for its spill file.
     var lastUnreservedSpill = LogIndex.zero
-    /// The first stored part of each batch whose last part is missing. The log cannot remove it.
-    var unfinishedBatches: [DatabaseKey: LogIndex] = [:]
+    /// The first stored part of each group whose last part is missing. The log cannot remove it.
+    var unfinishedGroups: [DatabaseKey: LogIndex] = [:]
 
     subscript(key: DatabaseKey) -> File? {
         get { self.files[key] }

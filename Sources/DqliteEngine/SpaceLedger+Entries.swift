@@ -66,13 +66,13 @@ extension SpaceLedger {
 
     /// Returns the bytes of a part that go to a spill file on a node that has not proposed it.
     func spill(of part: Part, pages: Int) -> Int {
-        // The parts of a batch differ by at most one page.
+        // The parts of a commit group differ by at most one page.
         part.count > 1 && (part.position + 1) * (pages + 1) > self.memoryPages ? pages * Int(RP_PAGE_SIZE) : 0
     }
 
     /// - Returns: Whether the space is reserved, or `nil` if the call would have blocked.
     private func store(_ entry: Entry, _ urgency: Urgency, mayWait: Bool, in state: inout SpaceAccount) -> Bool? {
-        if entry.kind == .barrier { state.unfinishedBatches.removeAll() }
+        if entry.kind == .barrier { state.unfinishedGroups.removeAll() }
         guard let change = entry.sizeChange else { return true }
         let (key, part) = (change.database, change.part)
         var spill = self.spill(of: part, pages: change.pageCount)
@@ -99,9 +99,9 @@ extension SpaceLedger {
                 SpaceAccount.Need(index: entry.index, database: key, target: change.fileSize, spill: spill), file: file)
         }
         if !part.isLast, change.pageCount > 0 {
-            if part.isFirst || state.unfinishedBatches[key] == nil { state.unfinishedBatches[key] = entry.index }
-        } else if !state.unfinishedBatches.isEmpty {
-            state.unfinishedBatches[key] = nil
+            if part.isFirst || state.unfinishedGroups[key] == nil { state.unfinishedGroups[key] = entry.index }
+        } else if !state.unfinishedGroups.isEmpty {
+            state.unfinishedGroups[key] = nil
         }
         return true
     }

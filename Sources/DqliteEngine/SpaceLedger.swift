@@ -172,9 +172,9 @@ package final class SpaceLedger: Sendable {
         (try? FileStatus(of: self.directory).isOnSameDisk(as: FileStatus(of: file))) == true
     }
 
-    /// Reserves the space by which a database file has to grow, for a batch that is not proposed yet.
+    /// Reserves the space by which a database file has to grow, for a commit group that is not proposed yet.
     ///
-    /// - Parameter logSize: The space that a large batch needs in the log, or zero.
+    /// - Parameter logSize: The space that a large group needs in the log, or zero.
     /// - Returns: The space for the log.
     func reserve(file key: DatabaseKey, size target: Int, logSize: Int) throws(Shortage) -> Reservation? {
         try self.request { state throws(Shortage) in
@@ -251,7 +251,7 @@ package final class SpaceLedger: Sendable {
     /// freed meanwhile thus counts as used.
     func measure(_ state: inout SpaceAccount) {
         state.updateFiles(self.size(of:))
-        let needed = state.unfinishedBatches.values.min()
+        let needed = state.unfinishedGroups.values.min()
         let before = self.node.log(needed)
         (state.free, state.measured) = (self.node.freeSpace(), self.node.now())
         let after = self.node.log(needed)

@@ -2,7 +2,8 @@
 package struct SpaceDemand: Hashable, Sendable {
     /// The space that a follower reserves when it stores the entry.
     package var entry = 0
-    /// The space that a follower must have. For the first part of a batch, this includes what the others will need.
+    /// The space that a follower must have. For the first part of a commit group, this includes what the others will
+    /// need.
     package var total = 0
     /// Whether the proposer has asked those followers that report no ``Capacity/reservesGrowth``.
     package var isLarge = false

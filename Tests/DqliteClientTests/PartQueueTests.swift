@@ -26,7 +26,7 @@ import Testing
         for _ in 0..<2000 {
             switch random.below(8) {
             case 0, 1: _ = try take()
-            case 2: batch = batch ?? queue.beginBatch()
+            case 2: batch = batch ?? queue.beginGroup()
             case 3: if let written = try batch.take()?.write() { queue.finish(written) }
             case _ where !queue.isFull:
                 queue.append(ResultPart(body: ByteBuffer(integer: count), wireSize: PartQueue.maximumMemory / 2))

@@ -190,7 +190,7 @@ struct EnginePartTests {
 
     @Test("while commits are slow, batches follow each other at an eighth of their time")
     func pace() {
-        var pace = BatchPace()
+        var pace = CommitGroupPace()
         pace.proposed(at: Instant(.seconds(1)), isPart: false)
         pace.commitTime = .milliseconds(5)
         #expect(pace.due(inFlight: 1) == nil)

@@ -62,7 +62,7 @@ struct PartQueue {
     }
 
     /// Returns the parts to write if the queue is full. Pass the result to ``finish(_:)``.
-    mutating func beginBatch() -> Batch? {
+    mutating func beginGroup() -> Batch? {
         let offset = self.last?.range.upperBound ?? 0
         guard self.isFull, !self.isWriting, offset < Self.maximumFileSize else { return nil }
         (self.isWriting, self.wasTaken) = (true, false)

@@ -76,7 +76,7 @@ final class ResponseStream: Sendable {
     private func receiveMore() {
         let (advance, batch) = self.state.withLock { state -> (Int, PartQueue.Batch?) in
             guard state.end == nil else { return (0, nil) }
-            guard !state.parts.isFull else { return (0, state.parts.beginBatch()) }
+            guard !state.parts.isFull else { return (0, state.parts.beginGroup()) }
             defer { state.advance = state.unread }
             return (state.unread - state.advance, nil)
         }

@@ -71,7 +71,7 @@ extension Engine {
                 return nil
             }
             guard !state.isRecovering else { return .zero }
-            // No checkpoint can copy a batch whose last part is missing.
+            // No checkpoint can copy a commit group whose last part is missing.
             let unfinished = state.databases[key]?.database.state.withLock { $0.parts?.first }
             return min(state.appliedIndex, unfinished?.previous ?? state.appliedIndex)
         }

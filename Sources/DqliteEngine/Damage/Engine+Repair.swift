@@ -41,7 +41,7 @@ extension Engine {
     private func closeUnused(_ key: DatabaseKey, _ state: inout State) -> Bool {
         guard let open = state.databases[key] else { return true }
         let database = open.database
-        // The lane still has to tell the other nodes that a batch in parts is abandoned.
+        // The lane still has to tell the other nodes that a commit group in parts is abandoned.
         guard open.sessions == 0, database !== state.applying, !database.isUnsettled,
             database.state.withLock({ $0.unfinishedTerm == nil })
         else { return false }
@@ -183,7 +183,7 @@ extension Engine {
 }
 
 extension Database {
-    /// The index of the newest part of an unfinished batch, or zero if there is none.
+    /// The index of the newest part of an unfinished group, or zero if there is none.
     fileprivate var newestPart: LogIndex { self.state.withLock { $0.parts?.last ?? .zero } }
 }
 

@@ -40,7 +40,7 @@ package struct RestoredDatabase: Sendable {
         let waiters = try self.engine.state.withLock { state throws(EngineError) -> [@Sendable () -> Void]? in
             try Engine.checkOpen(state)
             // A later barrier may have discarded the parts of all other databases.
-            guard state.appliedIndex <= index || !self.database.state.withLock({ $0.hasUnfinishedBatch }),
+            guard state.appliedIndex <= index || !self.database.state.withLock({ $0.hasUnfinishedGroup }),
                 let waiters = self.engine.parts.damaged.remove(self.key, ifCompleteAt: index)
             else { return nil }
             state.databases[self.key]?.isRestoring = false

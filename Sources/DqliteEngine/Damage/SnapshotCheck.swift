@@ -4,13 +4,13 @@ package import DqliteRaft
 /// Computes the digest that a received file will have after redo (rule 45).
 ///
 /// Add all pages of the file, and then the entries from the start of the copy to its intent. The check follows the
-/// pager: only the last part of a batch has an effect, and pages beyond the size in page 1 are dropped.
+/// pager: only the last part of a commit group has an effect, and pages beyond the size in page 1 are dropped.
 package struct SnapshotCheck: Sendable {
     private let key: DatabaseKey
     private var checksums: [UInt32] = []
     /// The size in the header of the file, or zero if the header has none.
     private var declaredPages = 0
-    /// The pages of an unfinished batch.
+    /// The pages of an unfinished group.
     private var parts: [(number: UInt32, checksum: UInt32)] = []
     /// Whether the database has no tables and no settings.
     package private(set) var isBlank = false
@@ -24,7 +24,7 @@ package struct SnapshotCheck: Sendable {
 
     package var digest: UInt64 { PageChecksums(values: self.checksums).digest }
 
-    package var hasUnfinishedBatch: Bool { !self.parts.isEmpty }
+    package var hasUnfinishedGroup: Bool { !self.parts.isEmpty }
 
     /// Adds the next page of the file.
     package mutating func add(page: [UInt8]) {

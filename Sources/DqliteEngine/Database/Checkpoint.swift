@@ -11,8 +11,8 @@ struct CheckpointState {
     var digest: UInt64 = 0
     /// See ``CheckpointProgress/definitions``.
     var definitions: [UInt8] = []
-    /// The first entries of the applied batches that the file may lack, in order. Each batch has frames in the pager,
-    /// so their limits bound this list too.
+    /// The first entries of the applied commit groups that the file may lack, in order. Each group has frames in the
+    /// pager, so their limits bound this list too.
     private var unsaved: [LogIndex] = []
     /// The number of unsaved frames when the checkpoint was last postponed, or zero.
     var postponedFrames = 0

@@ -5,66 +5,66 @@ internal import DqliteRaft
 internal import DqliteThreads
 internal import Synchronization
 
-/// A part of a batch that the replicator has not accepted yet.
+/// A part of a commit group that the replicator has not accepted yet.
 struct HeldPart {
-    var batch: Batch
+    var group: CommitGroup
     var part: Part
     /// The encoded part, if it was rejected before.
     var command: [UInt8]?
 }
 
-/// The committed parts of a batch, which have no effect yet.
+/// The committed parts of a group, which have no effect yet.
 struct CommittedParts {
     /// The index of the first one that this node has seen.
     var first: LogIndex
-    var batch: Batch
-    /// Whether this node has cut the batch, which then has the pages of all parts.
+    var group: CommitGroup
+    /// Whether this node has cut the group, which then has the pages of all parts.
     var isOwn = false
-    /// The index of the newest part that was added to the batch.
+    /// The index of the newest part that was added to the group.
     var last = LogIndex.zero
 }
 
-/// Replicates large batches in several entries (rule 50).
+/// Replicates large groups in several entries (rule 50).
 extension Database {
     // MARK: The leader
 
-    func firstPart(of batch: Batch) -> HeldPart {
+    func firstPart(of group: CommitGroup) -> HeldPart {
         let size = self.parts.configuration.partPages
-        let isSplit = batch.pageCount > size && self.parts.usesParts
-        return HeldPart(batch: batch, part: Part(count: isSplit ? (batch.pageCount + size - 1) / size : 1))
+        let isSplit = group.pageCount > size && self.parts.usesParts
+        return HeldPart(group: group, part: Part(count: isSplit ? (group.pageCount + size - 1) / size : 1))
     }
 
-    /// Records that a part of this node's own batch is committed, but not the last one. This node may have lost its
+    /// Records that a part of this node's own group is committed, but not the last one. This node may have lost its
     /// leadership when that arrives.
-    func committed(_ part: Part, of batch: Batch, at index: LogIndex) {
+    func committed(_ part: Part, of group: CommitGroup, at index: LogIndex) {
         self.state.withLock { state in
             state.inFlight -= 1
             state.newestEntry = index
-            if part.isFirst { state.parts = CommittedParts(first: index, batch: batch, isOwn: true) }
+            if part.isFirst { state.parts = CommittedParts(first: index, group: group, isOwn: true) }
             self.parts.needed.note(&state, of: self.name)
         }
         self.dropAbandonedParts()
         self.lane.wake()
-        self.report(part, of: batch)
+        self.report(part, of: group)
     }
 
-    func report(_ part: Part, of batch: Batch) {
-        let size = batch.pageCount * Int(RP_PAGE_SIZE)
+    func report(_ part: Part, of group: CommitGroup) {
+        let size = group.pageCount * Int(RP_PAGE_SIZE)
         self.parts.events(.progressed(database: self.name, done: size * (part.position + 1) / part.count, total: size))
     }
 
-    /// Frees this node's own batch if its last part will never be proposed.
+    /// Frees this node's own group if its last part will never be proposed.
     func dropAbandonedParts() {
         let isAbandoned = self.state.withLock { state in
             guard let parts = state.parts, parts.isOwn, !state.hasOverlay, state.inFlight == 0 else { return false }
-            guard parts.batch.lastSequence > state.proposedSequence else { return false }
+            guard parts.group.lastSequence > state.proposedSequence else { return false }
             state.parts = nil
             return true
         }
         if isAbandoned { self.retryRemoval() }
     }
 
-    /// Tells the other nodes to free the parts of an abandoned batch. Call this in the lane.
+    /// Tells the other nodes to free the parts of an abandoned group. Call this in the lane.
     func proposeDiscard() {
         let term = self.state.withLock { $0.unfinishedTerm == $0.term ? $0.term : nil }
         if let term, let command = FramesCommand.bytes(of: Part(count: 2), of: nil, in: self.name) {
@@ -81,41 +81,42 @@ extension Database {
 
     // MARK: Entries from the log
 
-    /// Frees the parts of a batch that will never be finished.
+    /// Frees the parts of a group that will never be finished.
     func discardParts() {
         if self.state.withLock({ $0.parts.take() }) != nil { self.retryRemoval() }
     }
 
-    /// Keeps the pages of a part, and applies the batch if it is complete.
+    /// Keeps the pages of a part, and applies the group if it is complete.
     ///
-    /// The log or a snapshot can begin after the first part if the file already contains the batch. Applying the other
+    /// The log or a snapshot can begin after the first part if the file already contains the group. Applying the other
     /// parts again is harmless.
     ///
     /// - Returns: The reason why the part has to be passed again, or `nil` if it is done.
     func collect(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {
         let parts = self.state.withLock { state in
-            state.parts = state.parts ?? self.pager.beginBatch().map { CommittedParts(first: index, batch: $0) }
+            state.parts = state.parts ?? self.pager.beginGroup().map { CommittedParts(first: index, group: $0) }
             self.parts.needed.note(&state, of: self.name)
             return state.parts
         }
         guard let parts else { return try self.obstacle(ResultCode(SQLITE_NOMEM), at: index) }
         if !parts.isOwn, parts.last < index {
-            if let obstacle = try self.add(pages, of: part, to: parts.batch, at: index) { return obstacle }
+            if let obstacle = try self.add(pages, of: part, to: parts.group, at: index) { return obstacle }
             self.state.withLock { $0.parts?.last = index }
         }
         guard part.isLast else { return nil }
-        let code = self.pager.apply(parts.batch, at: index.rawValue)
+        let code = self.pager.apply(parts.group, at: index.rawValue)
         return code.value == SQLITE_OK ? nil : try self.obstacle(code, at: index)
     }
 
-    /// Copies pages into a batch. If the disk is full, uses memory up to its limit.
-    private func add(_ pages: [rp_page_image], of part: Part, to batch: Batch, at index: LogIndex) throws(EngineError)
+    /// Copies pages into a group. If the disk is full, uses memory up to its limit.
+    private func add(_ pages: [rp_page_image], of part: Part, to group: CommitGroup, at index: LogIndex)
+        throws(EngineError)
         -> Obstacle?
     {
         var code: ResultCode
         do throws(SpaceLedger.Shortage) {
             let space = try self.parts.space.reserveSpill(of: part, pages: pages.count, at: index)
-            code = batch.add(pages, maySpill: true)
+            code = group.add(pages, maySpill: true)
             space?.use(.max)
         } catch {
             code = ResultCode(SQLITE_FULL)
@@ -126,7 +127,7 @@ extension Database {
                 let text = "the disk has no space for the pages of a large transaction on \(self.path)"
                 return Obstacle(error: EngineError(code: FailureCode.full, message: text), database: self)
             }
-            code = batch.add(pages, maySpill: false)
+            code = group.add(pages, maySpill: false)
         }
         return code.value == SQLITE_OK ? nil : try self.obstacle(code, at: index)
     }

@@ -54,7 +54,7 @@ extension Database {
     /// may exist or begin meanwhile. Returns `false` if a write or a checkpoint is in progress.
     func rest() -> Bool {
         let hasOverlay: Bool? = self.state.withLock { state -> Bool? in
-            guard !state.checkpoint.isScheduled, !state.hasUnfinishedBatch, !self.hasPendingWrites(state) else {
+            guard !state.checkpoint.isScheduled, !state.hasUnfinishedGroup, !self.hasPendingWrites(state) else {
                 return nil
             }
             // The pager allows one backfill at a time.

@@ -5,31 +5,31 @@ internal import Synchronization
 
 /// The space that a database has claimed in the ``SpaceLedger``.
 struct SpaceClaim {
-    /// The size of the database after the newest batch that is proposed or applied.
+    /// The size of the database after the newest commit group that is proposed or applied.
     var pages = 0
-    /// The space in the log for the parts of a large batch that are not proposed yet.
+    /// The space in the log for the parts of a large group that are not proposed yet.
     var log: SpaceLedger.Reservation?
-    /// The time since which batches have waited for the log to free space.
+    /// The time since which groups have waited for the log to free space.
     var waitingSince: Instant?
 }
 
-/// Reserves disk space for batches (rule 21).
+/// Reserves disk space for groups (rule 21).
 extension Database {
-    /// How long a batch waits for the log to free space.
+    /// How long a group waits for the log to free space.
     private static let reclaimingLimit = Duration.seconds(2)
 
     /// Returns the size in bytes that a file must reach. That of a deleted database disappears instead.
     static func fileSize(pages: Int) -> Int { pages > 1 ? pages * Int(RP_PAGE_SIZE) : 0 }
 
-    /// Throws an error unless this node has space for a batch, both in the log and in the file. The log itself
+    /// Throws an error unless this node has space for a group, both in the log and in the file. The log itself
     /// allocates the space for a small one.
-    func reserveSpace(for batch: Batch) throws(ProposalRejection) {
-        let (configuration, pages) = (self.parts.configuration, batch.commitSize)
+    func reserveSpace(for group: CommitGroup) throws(ProposalRejection) {
+        let (configuration, pages) = (self.parts.configuration, group.commitSize)
         // A deletion leaves a single page.
         guard pages > 1 else { return self.recordSize(pages) }
         #if PlantedDefects
             if configuration.defects.contains(.reservesNoSpace) {
-                let size = 2 * batch.pageCount * Int(RP_PAGE_SIZE)
+                let size = 2 * group.pageCount * Int(RP_PAGE_SIZE)
                 guard size > self.parts.space.available ?? .max else { return }
             }
         #endif
@@ -39,7 +39,7 @@ extension Database {
         {
             throw .noSpace("too many pages wait for \(self.path), which the node cannot write")
         }
-        let (size, isLarge) = (batch.pageCount * Int(RP_PAGE_SIZE), batch.pageCount > configuration.memoryPages)
+        let (size, isLarge) = (group.pageCount * Int(RP_PAGE_SIZE), group.pageCount > configuration.memoryPages)
         try self.claim.withLock { claim throws(ProposalRejection) in
             guard pages != claim.pages || isLarge else { return }
             do throws(SpaceLedger.Shortage) {
@@ -59,33 +59,33 @@ extension Database {
         }
     }
 
-    /// Returns the space that a follower needs for a part of a batch.
-    func demand(of part: Part, of batch: Batch) -> SpaceDemand {
+    /// Returns the space that a follower needs for a part of a group.
+    func demand(of part: Part, of group: CommitGroup) -> SpaceDemand {
         let (configuration, pageSize) = (self.parts.configuration, Int(RP_PAGE_SIZE))
         #if PlantedDefects
             if configuration.defects.contains(.reservesNoSpace) { return SpaceDemand() }
         #endif
-        // The growth of a batch in flight counts twice, which only makes this one wait for it.
+        // The growth of a group in flight counts twice, which only makes this one wait for it.
         let committed = self.exists ? Self.fileSize(pages: Int(self.pager.statistics.pages)) : 0
-        let growth = max(0, Self.fileSize(pages: batch.commitSize) - committed)
-        let spill = self.parts.space.spill(of: part, pages: (batch.pageCount + part.count - 1) / part.count)
-        let spilled = max(0, batch.pageCount - configuration.memoryPages) * pageSize
+        let growth = max(0, Self.fileSize(pages: group.commitSize) - committed)
+        let spill = self.parts.space.spill(of: part, pages: (group.pageCount + part.count - 1) / part.count)
+        let spilled = max(0, group.pageCount - configuration.memoryPages) * pageSize
         // The log can remove no part before the last one has arrived.
-        let pinned = part.count > 1 && growth + spilled > 0 ? batch.pageCount * pageSize : 0
+        let pinned = part.count > 1 && growth + spilled > 0 ? group.pageCount * pageSize : 0
         let total = part.isFirst ? growth + (part.count > 1 ? spilled : 0) + pinned : 0
         #if PlantedDefects
             if configuration.defects.contains(.reservesOnlyWhenApplied) {
-                // Only the growth of this batch alone is compared with the reports.
+                // Only the growth of this group alone is compared with the reports.
                 return SpaceDemand(total: part.isFirst ? growth : 0, isLarge: spilled > 0)
             }
         #endif
         return SpaceDemand(entry: spill + (part.isLast ? growth : 0), total: total, isLarge: spilled > 0)
     }
 
-    /// Records that the log has accepted a part of a batch.
+    /// Records that the log has accepted a part of a group.
     func usedLog(_ size: Int, isLast: Bool) { self.claim.withLock { $0.log?.release(isLast ? .max : size) } }
 
-    /// Reduces the claim to what the committed view needs, unless a batch may still be committed.
+    /// Reduces the claim to what the committed view needs, unless a group may still be committed.
     func releaseUnusedSpace() {
         self.claim.withLock { claim in
             guard self.state.withLock({ $0.inFlight == 0 && $0.held == nil }) else { return }
@@ -117,7 +117,7 @@ extension Entry {
     }
 
     /// Returns `true` if a command frees disk space, because it deletes a database, or has no pages and discards an
-    /// unfinished batch. The pages of a command are at its end.
+    /// unfinished group. The pages of a command are at its end.
     package static func freesSpace(_ command: [UInt8]) -> Bool {
         let pageSize = Int(RP_PAGE_SIZE)
         guard command.count >= pageSize else { return true }

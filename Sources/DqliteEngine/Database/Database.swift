@@ -28,7 +28,7 @@ struct EngineParts: Sendable {
     /// Whether a checkpoint has synced the directory. The previous process may have ended before it did so.
     let hasSyncedDirectory: Monitor<Bool> = Monitor(false)
     let needed: NeededEntries = NeededEntries()
-    let unappliedBatch = UnappliedBatch()
+    let unappliedGroup = UnappliedGroup()
     let partLock: PartLock = PartLock()
     /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
     /// that many busy databases do not multiply the memory.
@@ -36,7 +36,7 @@ struct EngineParts: Sendable {
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
 
-    /// Whether the cluster accepts batches in parts.
+    /// Whether the cluster accepts commit groups in parts.
     var usesParts: Bool { self.replicator.clusterVersion >= .parts }
 
     /// The current limit for the pages of a transaction, in bytes.
@@ -88,14 +88,14 @@ final class Database: AlarmTarget {
         var generation: UInt64 = 0
         /// The number of proposed entries whose outcome is not known yet.
         var inFlight = 0
-        /// The next entry of a batch that was cut.
+        /// The next entry of a group that was cut.
         var held: HeldPart?
         /// A committed entry of this node for which the committed view had no space. It still counts as in flight.
         var unapplied: (cut: Cut, index: LogIndex, error: EngineError)?
-        var pace = BatchPace()
-        /// The term of a batch of which some parts are proposed, but not the last one.
+        var pace = CommitGroupPace()
+        /// The term of a group of which some parts are proposed, but not the last one.
         var unfinishedTerm: Term?
-        /// The committed parts of a batch whose last part is not committed yet.
+        /// The committed parts of a group whose last part is not committed yet.
         var parts: CommittedParts?
         /// Whether the next alarm wakes the lane.
         var wakesLane = false
@@ -118,8 +118,8 @@ final class Database: AlarmTarget {
         /// The lowest index that the log must keep for this database, or `nil` if it needs no entry.
         var oldestNeeded: LogIndex? { self.checkpoint.oldestUnsaved ?? self.parts?.first }
 
-        /// Whether the database must stay open, because the log has an unfinished batch for it.
-        var hasUnfinishedBatch: Bool { self.parts != nil || self.unfinishedTerm != nil }
+        /// Whether the database must stay open, because the log has an unfinished group for it.
+        var hasUnfinishedGroup: Bool { self.parts != nil || self.unfinishedTerm != nil }
 
         /// Records an applied entry. One call changes all properties, so that a thread that sees the new
         /// ``appliedIndex`` also sees that the file lacks the entry.
@@ -169,7 +169,7 @@ final class Database: AlarmTarget {
     #if PlantedDefects
         let sharedWriter = Mutex(SharedWriter())
     #endif
-    /// Signaled when the outcome of a batch is known and when a checkpoint ends.
+    /// Signaled when the outcome of a group is known and when a checkpoint ends.
     let settled = Condition()
 
     /// - Parameter checkpoint: The last checkpoint of the file, or `nil` if the log has no record of one.
@@ -367,7 +367,7 @@ final class Database: AlarmTarget {
                 return .failure(EngineError(code: FailureCode.notLeader, message: "not leader"))
             }
             if hasOverlay { return .success(self.generation) }
-            // An earlier overlay may still have batches in flight, whose pages the new one would lack.
+            // An earlier overlay may still have groups in flight, whose pages the new one would lack.
             guard isFree else {
                 return .failure(
                     EngineError(
@@ -490,7 +490,7 @@ final class Database: AlarmTarget {
     func closeIfComplete() -> CheckpointProgress? {
         let position = self.state.withLock { state -> CheckpointProgress? in
             guard state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken, !state.checkpoint.isFileRemoved,
-                !state.hasUnfinishedBatch, !state.checkpoint.isScheduled, !self.hasPendingWrites(state)
+                !state.hasUnfinishedGroup, !state.checkpoint.isScheduled, !self.hasPendingWrites(state)
             else { return nil }
             return state.checkpoint.progress
         }

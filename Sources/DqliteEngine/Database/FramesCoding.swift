@@ -3,7 +3,7 @@ internal import DqliteProtocol
 package import DqliteRaft
 internal import DqliteWire
 
-/// The position of an entry among those of its batch.
+/// The position of an entry among those of its commit group.
 package struct Part: Equatable, Sendable {
     var position = 0
     var count = 1
@@ -14,22 +14,22 @@ package struct Part: Equatable, Sendable {
 }
 
 extension FramesCommand {
-    /// Encodes a part of a batch as a command. The page images are copied only once, directly from the pager.
+    /// Encodes a part of a group as a command. The page images are copied only once, directly from the pager.
     ///
-    /// - Parameter batch: The batch, or `nil` for a part without pages.
+    /// - Parameter group: The group, or `nil` for a part without pages.
     /// - Returns: `nil` if a page cannot be read from the disk.
-    static func bytes(of part: Part, of batch: Batch?, in database: String) -> [UInt8]? {
-        let total = batch?.pageCount ?? 0
+    static func bytes(of part: Part, of group: CommitGroup?, in database: String) -> [UInt8]? {
+        let total = group?.pageCount ?? 0
         let range = total * part.position / part.count..<total * (part.position + 1) / part.count
-        // Page 1 is the first of the batch, and belongs in the last part.
+        // Page 1 is the first of the group, and belongs in the last part.
         let positions = range.lazy.map { part.count == 1 ? $0 : ($0 + 1) % total }
         let head = FramesCommand(
             name: database, isCommit: true, pageCount: UInt32(range.count), pageSize: UInt32(RP_PAGE_SIZE),
-            pageNumbers: positions.map { UInt64(batch?.number(at: $0) ?? 0) })
+            pageNumbers: positions.map { UInt64(group?.number(at: $0) ?? 0) })
         let outer = part.count > 1 ? PartCommand(position: UInt64(part.position), partCount: UInt64(part.count)) : nil
-        let writes = batch.flatMap { part.isLast && $0.receipts.count > 0 ? $0.receipts.bytes : nil }
+        let writes = group.flatMap { part.isLast && $0.receipts.count > 0 ? $0.receipts.bytes : nil }
             .map { WritesCommand(receipts: $0) }
-        let record = part.isLast ? batch?.schemaChange?.record : nil
+        let record = part.isLast ? group?.schemaChange?.record : nil
         let definitions = record.map { DefinitionsCommand(definitions: $0.bytes) }
         guard
             let headSize = try? head.dqliteEncodedSize(revision: 0) + (outer?.dqliteEncodedSize(revision: 0) ?? 0)
@@ -45,7 +45,7 @@ extension FramesCommand {
             head.encodeDqlite(into: &writer, revision: 0)
             written = writer.count
             for position in positions {
-                guard batch?.read(at: position, into: memory.baseAddress! + written) == true else { return }
+                guard group?.read(at: position, into: memory.baseAddress! + written) == true else { return }
                 written += Int(RP_PAGE_SIZE)
             }
         }
@@ -120,7 +120,7 @@ struct FramesView {
 }
 
 extension Entry {
-    /// Whether the entry is one of several with the pages of a batch.
+    /// Whether the entry is one of several with the pages of a group.
     package var isPart: Bool {
         self.kind == .command && self.data.count > 1
             && UInt64(self.data[1]) << 8 | UInt64(self.data[0]) == FramesView.partType
@@ -138,7 +138,7 @@ extension Entry {
     }
 
     /// The database that this entry changes, and whether it is empty afterwards, as after its deletion. `nil` if the
-    /// entry changes no database, or if this version cannot read it. Only the last part of a batch makes the change.
+    /// entry changes no database, or if this version cannot read it. Only the last part of a group makes the change.
     package var change: (database: DatabaseKey, leavesBlank: Bool, part: Part)? {
         guard self.kind == .command else { return nil }
         return self.data.withUnsafeBytes { bytes in

@@ -3,7 +3,7 @@ internal import Synchronization
 /// A serial queue that runs a database's transactions on its overlay. A pool thread processes the queue.
 ///
 /// Only the session that holds the write lock runs in the lane. Sessions that wait for the lock are in ``WriterQueue``,
-/// with a deadline. Before and after each session's slice, the lane proposes batches, and rebuilds the overlay if
+/// with a deadline. Before and after each session's slice, the lane proposes commit groups, and rebuilds the overlay if
 /// necessary.
 final class Lane: Job {
     private struct State {

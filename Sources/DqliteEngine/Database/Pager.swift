@@ -4,8 +4,8 @@ internal import DqliteProtocol
 internal import DqliteRaft
 internal import Synchronization
 
-/// The pages of one database: the committed view, the overlay, and the batches that move changes from the overlay to
-/// the committed view.
+/// The pages of one database: the committed view, the overlay, and the commit groups that move changes from the overlay
+/// to the committed view.
 ///
 /// @unchecked: the handle never changes, and the pager's functions may be called from any thread.
 final class Pager: @unchecked Sendable {
@@ -69,7 +69,7 @@ final class Pager: @unchecked Sendable {
     /// The handle outlives the file, because a lane or an alarm can still run after its database was closed.
     deinit { if self.isClosed.withLock({ $0 }) { rp_close(self.handle) } }
 
-    /// Closes the database. Release its connections, copies, and batches first.
+    /// Closes the database. Release its connections, copies, and groups first.
     ///
     /// - Returns: `false` if something still uses it.
     func close() -> Bool {
@@ -100,7 +100,7 @@ final class Pager: @unchecked Sendable {
         return statistics
     }
 
-    // MARK: Overlay and batches
+    // MARK: Overlay and groups
 
     func beginOverlay(term: UInt64) -> ResultCode { ResultCode(rp_overlay_begin(self.handle, term)) }
     /// Whether there is an overlay. The pager discards an overlay that runs out of memory.
@@ -109,19 +109,19 @@ final class Pager: @unchecked Sendable {
     func doomOverlay() { rp_overlay_doom(self.handle) }
     func rebuildOverlay() -> ResultCode { ResultCode(rp_overlay_rebuild(self.handle)) }
     var uncutPages: Int { Int(rp_uncut_pages(self.handle)) }
-    func cut() -> Batch? { rp_cut(self.handle).map { Batch($0) } }
+    func cut() -> CommitGroup? { rp_cut(self.handle).map { CommitGroup($0) } }
 
-    /// Cuts a batch that also contains the receipts of its writes, and what they have done to the definitions.
-    func cut(with writes: inout UnsettledWrites, _ change: () -> DefinitionLedger.Change?) -> Batch? {
-        rp_cut(self.handle).map { Batch($0, receipts: writes.takeForBatch(), schemaChange: change()) }
+    /// Cuts a group that also contains the receipts of its writes, and what they have done to the definitions.
+    func cut(with writes: inout UnsettledWrites, _ change: () -> DefinitionLedger.Change?) -> CommitGroup? {
+        rp_cut(self.handle).map { CommitGroup($0, receipts: writes.takeForGroup(), schemaChange: change()) }
     }
 
-    /// Returns an empty batch for a transaction that arrives in parts, or `nil` if there is no memory.
-    func beginBatch() -> Batch? { rp_batch_begin(self.handle).map { Batch($0) } }
+    /// Returns an empty group for a transaction that arrives in parts, or `nil` if there is no memory.
+    func beginGroup() -> CommitGroup? { rp_batch_begin(self.handle).map { CommitGroup($0) } }
 
-    func apply(_ batch: Batch, at index: UInt64) -> ResultCode {
-        self.changes?.record(LogIndex(index), count: batch.pageCount, number: batch.number)
-        return ResultCode(rp_apply_batch(self.handle, batch.handle, index))
+    func apply(_ group: CommitGroup, at index: UInt64) -> ResultCode {
+        self.changes?.record(LogIndex(index), count: group.pageCount, number: group.number)
+        return ResultCode(rp_apply_batch(self.handle, group.handle, index))
     }
 
     func apply(_ pages: [rp_page_image], at index: UInt64) -> ResultCode {
@@ -150,8 +150,8 @@ final class Pager: @unchecked Sendable {
 
 /// The newest images of all pages that a series of transactions changed on an overlay.
 ///
-/// @unchecked: a batch that was cut never changes, and only the thread that applies entries adds pages to others.
-final class Batch: @unchecked Sendable {
+/// @unchecked: a group that was cut never changes, and only the thread that applies entries adds pages to others.
+final class CommitGroup: @unchecked Sendable {
     let handle: OpaquePointer
     /// The encoded receipts of the exactly-once writes among the transactions, and their number.
     let receipts: (bytes: [UInt8], count: Int)
@@ -173,7 +173,7 @@ final class Batch: @unchecked Sendable {
     var lastSequence: UInt64 { rp_batch_last_sequence(self.handle) }
     var term: UInt64 { rp_batch_term(self.handle) }
     var transactions: Int { Int(rp_batch_transactions(self.handle)) }
-    /// The size of the database after the batch, in pages.
+    /// The size of the database after the group, in pages.
     var commitSize: Int { Int(rp_batch_commit_size(self.handle)) }
     func number(at position: Int) -> UInt32 { rp_batch_number(self.handle, UInt32(position)) }
 
@@ -182,7 +182,7 @@ final class Batch: @unchecked Sendable {
         rp_batch_read(self.handle, UInt32(position), memory) == SQLITE_OK
     }
 
-    /// Copies pages into a batch from ``Pager/beginBatch()``.
+    /// Copies pages into a group from ``Pager/beginGroup()``.
     func add(_ pages: [rp_page_image], maySpill: Bool) -> ResultCode {
         ResultCode(rp_batch_add(self.handle, UInt32(pages.count), pages, maySpill))
     }

@@ -1,9 +1,9 @@
 internal import DqliteRaft
 internal import Synchronization
 
-/// Lets the databases propose their batches in parts one after the other (rule 21).
+/// Lets the databases propose their commit groups in parts one after the other (rule 21).
 ///
-/// A log keeps all entries from the first part of a batch until the last one. If the parts of many batches alternated,
+/// A log keeps all entries from the first part of a group until the last one. If the parts of many groups alternated,
 /// a follower would need space for all of them before it could free any.
 final class PartLock: Sendable {
     /// How long a database keeps the lock without another part, because a lane can be busy with a long statement.

@@ -278,7 +278,7 @@ final class ConnectionDefinitions {
         try connection.execute("SAVEPOINT \(savepoint)")
         do throws(EngineError) {
             let keys = new.union(earlier?.keys ?? [])
-            // This also gives the record a batch, even if there is no index.
+            // This also gives the record a commit group, even if there is no index.
             try connection.raiseSchemaVersion()
             let deferral = isDeferred ? Reindex.Deferral() : nil
             self.adoptions.append(

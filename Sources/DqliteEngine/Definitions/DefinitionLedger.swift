@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The ``DefinitionRecord`` of an open database, which changes together with its pages (rule 67).
 final class DefinitionLedger: Sendable {
-    /// A change of the schema by the transactions of a batch.
+    /// A change of the schema by the transactions of a commit group.
     struct Change {
         /// The new record, or `nil` if it stays the same.
         var record: DefinitionRecord?
@@ -13,7 +13,7 @@ final class DefinitionLedger: Sendable {
         /// The record of the newest checkpoint, and those of later entries. The last entry may not be applied yet.
         var history: [(index: LogIndex, record: DefinitionRecord)]
         var applied: DefinitionRecord
-        /// The record after the transactions on an overlay, and their change that is not in a batch yet.
+        /// The record after the transactions on an overlay, and their change that is not in a group yet.
         var overlay: (generation: UInt64, record: DefinitionRecord, uncut: Change?)?
         /// The definitions that statements on an overlay may have added to the schema, before the record shows them.
         var introduced: (generation: UInt64, keys: Set<DefinitionKey>) = (0, [])
@@ -120,7 +120,7 @@ final class DefinitionLedger: Sendable {
         }
     }
 
-    /// Returns the change for a batch that was just cut, or `nil` if there is none.
+    /// Returns the change for a group that was just cut, or `nil` if there is none.
     func takeChange(ofOverlay generation: UInt64) -> Change? {
         self.state.withLock { state in
             guard state.overlay?.generation == generation else { return nil }

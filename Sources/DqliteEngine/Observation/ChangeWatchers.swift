@@ -82,17 +82,17 @@ struct ChangeWatchers {
 
 /// Tells the watchers about each entry, after readers can see it.
 extension Database {
-    func notifyWatchers(of batch: Batch) {
-        guard batch.pageCount > 0 else { return self.wake { $0.changedEverything() } }
+    func notifyWatchers(of group: CommitGroup) {
+        guard group.pageCount > 0 else { return self.wake { $0.changedEverything() } }
         var version: UInt32?
         // Page 1 is always in memory, even if the other pages of a large transaction are not.
-        if let first = (0..<batch.pageCount).first(where: { batch.number(at: $0) == 1 }) {
+        if let first = (0..<group.pageCount).first(where: { group.number(at: $0) == 1 }) {
             version = withUnsafeTemporaryAllocation(byteCount: Int(RP_PAGE_SIZE), alignment: 8) { page in
-                batch.read(at: first, into: page.baseAddress!) ? Self.schemaVersion(in: page.baseAddress!) : nil
+                group.read(at: first, into: page.baseAddress!) ? Self.schemaVersion(in: page.baseAddress!) : nil
             }
             guard version != nil else { return self.wake { $0.changedEverything() } }
         }
-        self.wake { $0.applied((0..<batch.pageCount).lazy.map(batch.number(at:)), schemaVersion: version) }
+        self.wake { $0.applied((0..<group.pageCount).lazy.map(group.number(at:)), schemaVersion: version) }
     }
 
     func notifyWatchers(of pages: [rp_page_image]) {

@@ -6,12 +6,12 @@ internal import Synchronization
 
 /// The exactly-once writes on an overlay that are not applied yet.
 struct UnsettledWrites {
-    /// The size of the uncut receipts at which the lane waits for the next batch, in bytes.
+    /// The size of the uncut receipts at which the lane waits for the next commit group, in bytes.
     private static let maximumSize = 4 << 20
 
     /// The write that runs in the lane.
     var running: WriteID?
-    /// The writes whose receipts are in a batch, oldest first.
+    /// The writes whose receipts are in a group, oldest first.
     private var cut: [WriteID] = []
     private var uncut = Receipts()
     private var uncutSize = 0
@@ -27,8 +27,8 @@ struct UnsettledWrites {
         self.uncutSize += receipt.rows.reduce(64) { $0 + $1.count }
     }
 
-    /// Returns the receipts for a new batch, encoded, and their number.
-    mutating func takeForBatch() -> (bytes: [UInt8], count: Int) {
+    /// Returns the receipts for a new group, encoded, and their number.
+    mutating func takeForGroup() -> (bytes: [UInt8], count: Int) {
         guard !self.uncut.receipts.isEmpty else { return ([], 0) }
         defer {
             self.uncut.receipts.removeAll(keepingCapacity: true)
@@ -38,7 +38,7 @@ struct UnsettledWrites {
         return (self.uncut.protobufBytes(), self.uncut.receipts.count)
     }
 
-    /// Forgets the receipts of the oldest batch.
+    /// Forgets the receipts of the oldest group.
     mutating func applied(_ count: Int) { self.cut.removeFirst(count) }
 
     /// Forgets all receipts, because their overlay was discarded.
@@ -63,7 +63,7 @@ extension Database {
         return self.parts.writeSessions.withLock { $0.isOpen(write.session) }
     }
 
-    /// Ends a write's slice in the lane, so that its receipt becomes part of the same batch as its pages.
+    /// Ends a write's slice in the lane, so that its receipt becomes part of the same group as its pages.
     ///
     /// - Parameters:
     ///   - receipt: The receipt, or `nil` if the slice has changed no page, so that the write can run again.

@@ -327,7 +327,7 @@ final class Connection {
     }
 
     /// Deletes all content of the database in two transactions. Call this only in the lane, with the write lock, so
-    /// that both transactions are in the same batch and other nodes apply them atomically.
+    /// that both transactions are in the same commit group and other nodes apply them atomically.
     func deleteContent(schemaVersion: Int32) throws(EngineError) {
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_RESET_DATABASE, 1)
         defer { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_RESET_DATABASE, 0) }

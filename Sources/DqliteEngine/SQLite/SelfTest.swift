@@ -45,17 +45,17 @@ enum SelfTest {
         ]
         for (number, sql) in statements.enumerated() {
             try Self.execute(sql, on: leader)
-            guard let batch = leader.cut() else {
+            guard let group = leader.cut() else {
                 guard number == 3 else { throw Self.failure("no changes were captured from \(sql)") }
                 break
             }
             if number == 3 { throw Self.failure("a rolled-back transaction was captured") }
             let index = UInt64(number + 1)
-            let applied = FramesCommand.bytes(of: Part(), of: batch, in: "test")?.withUnsafeBytes { bytes in
+            let applied = FramesCommand.bytes(of: Part(), of: group, in: "test")?.withUnsafeBytes { bytes in
                 (try? FramesView(bytes)).map { follower.apply($0.pages, at: index) }
             }
             try Self.check(applied ?? ResultCode(SQLITE_CORRUPT), "apply changes on the follower")
-            try Self.check(leader.apply(batch, at: index), "apply changes on the leader")
+            try Self.check(leader.apply(group, at: index), "apply changes on the leader")
         }
         for pager in [leader, follower] {
             try Self.check(pager.beginBackfill(limit: 3).0, "begin a checkpoint")

@@ -360,7 +360,7 @@ extension StatementRunner {
             connection.rowsHaveChanged()
         }
         // SQLite reads the statistics only with the schema. Without an open transaction, this is a second one, but in
-        // the same batch.
+        // the same commit group.
         if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {
             do { try connection.raiseSchemaVersion() } catch {
                 throw self.failure(ResultCode(Int32(clamping: error.code)))

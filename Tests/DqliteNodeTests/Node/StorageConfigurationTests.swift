@@ -54,7 +54,7 @@ import Testing
         }
         try configuration.validate()
         let (engine, log) = (configuration.engine(of: NodeID(0), in: "databases"), configuration.log)
-        #expect(engine.batchesInFlight == 2 && !engine.pacesBatches)
+        #expect(engine.batchesInFlight == 2 && !engine.pacesGroups)
         #expect(engine.maximumTransactionSize == 100 << 20)
         #expect(engine.maximumStatementDuration == .seconds(10))
         #expect(engine.maximumTransactionDuration == .seconds(3))

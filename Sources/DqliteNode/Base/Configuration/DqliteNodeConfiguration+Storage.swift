@@ -18,7 +18,7 @@ extension DqliteNodeConfiguration {
         engine.maximumTransactionSize = self.storage.maximumTransactionSize
         engine.maximumEntrySize = self.storage.maximumEntrySize
         engine.memoryPages = max(1, min(engine.memoryPages, self.storage.hardMemoryLimit / 4 / 4096))
-        engine.pacesBatches = self.storage.chosen.batchesInFlight == nil
+        engine.pacesGroups = self.storage.chosen.batchesInFlight == nil
         engine.temporarySizeGrows = self.storage.chosen.maximumTemporarySize == nil
         engine.maximumStatementDuration = self.storage.maximumStatementDuration
         engine.maximumTransactionDuration = self.storage.maximumTransactionDuration
@@ -47,8 +47,8 @@ extension DqliteNodeConfiguration {
         var log = LogConfiguration()
         log.maximumLogSize = self.smallLogSize ?? self.storage.maximumLogSize
         log.segmentSize = self.storage.logSegmentSize
-        // A batch ends when it reaches the maximum transaction size, so its last transaction can make it almost twice
-        // as large. The factor 3 also leaves space for headers.
+        // A commit group ends when it reaches the maximum transaction size, so its last transaction can make it almost
+        // twice as large. The factor 3 also leaves space for headers.
         log.maximumBatchSize = max(log.maximumBatchSize, 3 * self.storage.maximumEntrySize)
         return log
     }

@@ -272,8 +272,8 @@ public struct DqliteNodeConfiguration: Sendable {
     /// If the process's cgroup has a memory limit, as in a container, the default sizes in memory are at most a share
     /// of it. A value that you set always applies.
     public struct Storage: Sendable, Hashable {
-        /// The maximum number of batches that a database replicates concurrently. If you do not set it, it is 1 while
-        /// commits take up to 10 ms, and 16 while they take longer.
+        /// The maximum number of group commits that a database replicates concurrently. If you do not set it, it is 1
+        /// while commits take up to 10 ms, and 16 while they take longer.
         public var batchesInFlight: Int {
             get { self.chosen.batchesInFlight ?? EngineConfiguration.defaults.batchesInFlight }
             set { self.chosen.batchesInFlight = newValue }

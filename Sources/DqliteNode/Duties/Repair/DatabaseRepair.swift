@@ -119,7 +119,7 @@ struct DatabaseRepair: Sendable {
         try await self.forEachStep(after: verified, through: last) { entries in
             for entry in entries { check.add(entry) }
         }
-        guard self.data.log.firstIndex <= copy.start.next, !check.hasUnfinishedBatch else {
+        guard self.data.log.firstIndex <= copy.start.next, !check.hasUnfinishedGroup else {
             throw NoUsableCopy(reason: "the log cannot complete it after entry \(copy.start)")
         }
         try await self.forEachStep(after: copy.start, through: last) { [check] entries in

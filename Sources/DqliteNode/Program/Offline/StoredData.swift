@@ -11,7 +11,7 @@ import DqliteRaft
 struct StoredData {
     /// An entry that changes a database.
     struct Change {
-        /// The index at which the change takes effect, which is that of the last part of its batch.
+        /// The index at which the change takes effect, which is that of the last part of its commit group.
         var index: LogIndex
         /// The index of the entry with the pages.
         let source: LogIndex

@@ -10,7 +10,7 @@ package protocol ApplierEngine: AnyObject, Sendable {
     var recoveryTarget: LogIndex { get }
     func attempt(_ entry: Entry) throws(EngineError) -> Obstacle?
     func skip(_ index: LogIndex)
-    func takeUnappliedBatch() -> Bool
+    func takeUnappliedGroup() -> Bool
     func finishRecoveryOnce() throws(EngineError)
     func lead(in term: Term)
     func stepDown()
@@ -224,7 +224,7 @@ package final class Applier: Sendable {
         switch item {
         case .own(let entry, let completion):
             completion(.success(entry.index))
-            if engine.takeUnappliedBatch() {
+            if engine.takeUnappliedGroup() {
                 self.state.withLock { $0.items.prepend(.foreign(entry)) }
             } else {
                 self.advance(to: entry.index)

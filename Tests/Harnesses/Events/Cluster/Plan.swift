@@ -114,7 +114,7 @@ package struct Plan: Sendable {
     package var reads = 5
     package var batchesInFlight = 1
     /// Whether the real engine has more batches in flight while commits are slow.
-    package var pacesBatches = false
+    package var pacesGroups = false
     /// The number of pages above which the real engine splits a batch into parts, or `nil` if it never does.
     package var partPages: Int?
     /// Whether a minority of the voters has a fault that does not end, after all other faults have stopped.
@@ -262,7 +262,7 @@ extension Plan {
         }
         self.readsFiles = random.once(in: 2)
         self.partPages = random.pick([nil, 1, 2, 4])
-        self.pacesBatches = random.once(in: 2)
+        self.pacesGroups = random.once(in: 2)
         self.hasLastingFault = random.once(in: 2)
         self.tenants = random.pick([0, 2, 2, 3])
         self.tenantPause = .milliseconds(1)...(.milliseconds(random.pick([100, 400, 1000])))

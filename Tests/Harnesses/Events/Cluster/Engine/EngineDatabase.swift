@@ -60,7 +60,7 @@ final class EngineDatabase: NodeDatabase, @unchecked Sendable {
         if plan.readsFiles { configuration.softMemoryLimit = 4 * self.pageSize }
         if let pages = plan.memoryPages { configuration.hardMemoryLimit = pages * self.pageSize }
         configuration.batchesInFlight = plan.batchesInFlight
-        configuration.pacesBatches = plan.pacesBatches
+        configuration.pacesGroups = plan.pacesGroups
         if let pages = plan.partPages {
             (configuration.partPages, configuration.memoryPages) = (pages, pages)
         }

@@ -66,7 +66,7 @@ final class ModelDatabase: NodeDatabase, ApplierEngine, @unchecked Sendable {
     var appliedIndex: LogIndex { self.view.applied }
     var recoveryTarget: LogIndex { self.view.opensAt }
     func finishRecoveryOnce() {}
-    func takeUnappliedBatch() -> Bool { false }
+    func takeUnappliedGroup() -> Bool { false }
     func skip(_ index: LogIndex) { self.apply(nil, at: index) }
     func lead(in term: Term) { if self.overlay == nil { self.overlay = Overlay(term: term) } }
 

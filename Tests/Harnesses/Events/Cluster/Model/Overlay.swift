@@ -3,7 +3,7 @@ import DqliteRaft
 /// The view in which a leader runs transactions before they are replicated. It belongs to one term (rule 4).
 struct Overlay {
     /// Transactions that are proposed as one entry.
-    struct Batch {
+    struct CommitGroup {
         var responses: [PendingResponse] = []
         var pages: [Int: Page] = [:]
 
@@ -23,11 +23,11 @@ struct Overlay {
 
     let term: Term
     private var pages: [Int: Page] = [:]
-    /// The batch to which new transactions are added.
-    private var batch = Batch()
-    /// Complete batches that are not proposed yet.
-    var cut: [Batch] = []
-    /// The number of batches that are proposed but not applied yet.
+    /// The commit group to which new transactions are added.
+    private var group = CommitGroup()
+    /// Complete groups that are not proposed yet.
+    var cut: [CommitGroup] = []
+    /// The number of groups that are proposed but not applied yet.
     var inFlight = 0
 
     init(term: Term) { self.term = term }
@@ -39,22 +39,22 @@ struct Overlay {
             self.pages[$0] ?? view.pages[$0]
         } write: {
             self.pages[$0] = $1
-            self.batch.pages[$0] = $1
+            self.group.pages[$0] = $1
         }
         let response = PendingResponse(request: request, results: results, version: version)
-        self.batch.responses.append(response)
+        self.group.responses.append(response)
         return response
     }
 
-    var hasUncut: Bool { !self.batch.responses.isEmpty }
-    var pendingCount: Int { self.batch.responses.count + self.cut.reduce(0) { $0 + $1.responses.count } }
+    var hasUncut: Bool { !self.group.responses.isEmpty }
+    var pendingCount: Int { self.group.responses.count + self.cut.reduce(0) { $0 + $1.responses.count } }
 
-    /// Ends the current batch and starts the next one.
+    /// Ends the current group and starts the next one.
     mutating func cutBatch() {
-        self.cut.append(self.batch)
-        self.batch = Batch()
+        self.cut.append(self.group)
+        self.group = CommitGroup()
     }
 
     /// The responses of transactions that were never proposed.
-    var unproposed: [PendingResponse] { self.cut.flatMap(\.responses) + self.batch.responses }
+    var unproposed: [PendingResponse] { self.cut.flatMap(\.responses) + self.group.responses }
 }

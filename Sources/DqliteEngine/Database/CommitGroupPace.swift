@@ -1,27 +1,27 @@
 internal import DqliteRaft
 
-/// Decides when a database proposes a batch although others are in flight, or waits although none is.
+/// Decides when a database proposes a commit group although others are in flight, or waits although none is.
 ///
-/// While commits are fast, waiting for each one makes the batches large and cheap. While they are slow, as between
+/// While commits are fast, waiting for each one makes the groups large and cheap. While they are slow, as between
 /// data centers, waiting would add up to a round trip to each write.
-struct BatchPace {
+struct CommitGroupPace {
     private static let slowCommit = Duration.milliseconds(10)
-    private static let batchesPerCommit = 8
+    private static let groupsPerCommit = 8
     private static let longestGathering = Duration.milliseconds(5)
 
     /// How long the last commit has taken.
     var commitTime = Duration.zero
     private var lastProposal: Instant?
-    /// When the batch stops waiting for more transactions, or `nil` if it does not wait.
+    /// When the group stops waiting for more transactions, or `nil` if it does not wait.
     private(set) var gatheringEnd: Instant?
 
-    /// Returns when the next batch may be proposed, or `nil` if it has to wait for a commit.
+    /// Returns when the next group may be proposed, or `nil` if it has to wait for a commit.
     func due(inFlight: Int) -> Instant? {
-        guard self.commitTime > Self.slowCommit, inFlight < 2 * Self.batchesPerCommit else { return nil }
-        return self.lastProposal.map { $0 + self.commitTime / Self.batchesPerCommit }
+        guard self.commitTime > Self.slowCommit, inFlight < 2 * Self.groupsPerCommit else { return nil }
+        return self.lastProposal.map { $0 + self.commitTime / Self.groupsPerCommit }
     }
 
-    /// Returns `true` if the next batch should wait for the transactions that are queued for the write lock.
+    /// Returns `true` if the next group should wait for the transactions that are queued for the write lock.
     ///
     /// An entry costs the nodes more CPU time than a transaction. So one half of the writers share it, and the other
     /// half run while it is in flight.

@@ -49,13 +49,13 @@ extension Database {
 
     /// An entry to propose, and the state of the database when ``nextCut()`` returned it.
     struct Cut {
-        var batch: Batch
+        var group: CommitGroup
         var part: Part
         var command: [UInt8]?
-        /// The term in which this node was the leader. It can differ from the term of the batch.
+        /// The term in which this node was the leader. It can differ from the term of the commit group.
         var term: Term
         var generation: UInt64
-        /// The sequence number of the newest transaction that was proposed before this batch.
+        /// The sequence number of the newest transaction that was proposed before this group.
         var previous: UInt64
         var start: Instant
     }
@@ -79,20 +79,20 @@ extension Database {
             state.inFlight += 1
             state.pace.proposed(at: now, isPart: next.part.count > 1)
             if next.part.isLast {
-                state.proposedSequence = next.batch.lastSequence
+                state.proposedSequence = next.group.lastSequence
             } else {
-                state.held = HeldPart(batch: next.batch, part: next.part.next)
+                state.held = HeldPart(group: next.group, part: next.part.next)
             }
             return Cut(
-                batch: next.batch, part: next.part, command: next.command, term: term, generation: state.generation,
+                group: next.group, part: next.part, command: next.command, term: term, generation: state.generation,
                 previous: previous, start: now)
         }
     }
 
-    /// Returns `true` if the next batch waits for more transactions.
+    /// Returns `true` if the next group waits for more transactions.
     private func gathers(_ state: inout State) -> Bool {
-        guard self.parts.configuration.pacesBatches, state.inFlight == 0, state.held == nil else { return false }
-        // While the holder of the write lock waits for the batch, nothing can join it.
+        guard self.parts.configuration.pacesGroups, state.inFlight == 0, state.held == nil else { return false }
+        // While the holder of the write lock waits for the group, nothing can join it.
         let isBlocked = state.gates.waiters.last?.session.number == state.queue.holder?.owner
         return state.pace.gathers(
             finished: state.gates.count, queued: isBlocked ? 0 : state.queue.waiters.count, now: self.parts.clock.now)
@@ -104,18 +104,18 @@ extension Database {
     private func propose(_ next: Cut) -> Bool {
         var cut = next
         var command = cut.command.take()
-        // A larger batch would keep the other databases waiting for too long.
+        // A larger group would keep the other databases waiting for too long.
         let partLock =
-            cut.part.count > 1 && cut.batch.pageCount <= self.parts.configuration.memoryPages
+            cut.part.count > 1 && cut.group.pageCount <= self.parts.configuration.memoryPages
             ? self.parts.partLock : nil
         do throws(ProposalRejection) {
-            // A batch records the term of its overlay, so that pages from one term are never proposed in another.
+            // A group records the term of its overlay, so that pages from one term are never proposed in another.
             guard self.isOfItsTerm(cut) else { throw .notLeader }
             if partLock?.take(for: self) == false, cut.part.isFirst { throw .queueFull }
-            if cut.part.isFirst, command == nil { try self.reserveSpace(for: cut.batch) }
-            command = command ?? FramesCommand.bytes(of: cut.part, of: cut.batch, in: self.name)
+            if cut.part.isFirst, command == nil { try self.reserveSpace(for: cut.group) }
+            command = command ?? FramesCommand.bytes(of: cut.part, of: cut.group, in: self.name)
             guard let command else { throw .failed("cannot read the pages of a large transaction from the disk") }
-            let demand = self.demand(of: cut.part, of: cut.batch)
+            let demand = self.demand(of: cut.part, of: cut.group)
             try self.parts.replicator.propose(command, demand: demand, term: cut.term) { [cut] in
                 self.completed(cut, $0)
             }
@@ -135,102 +135,102 @@ extension Database {
         #if PlantedDefects
             if self.parts.configuration.defects.contains(.ignoresTerm) { return true }
         #endif
-        return cut.batch.term == cut.term.rawValue
+        return cut.group.term == cut.term.rawValue
     }
 
-    /// Handles a batch that the replicator rejected. The batch is held if it can be proposed again. Otherwise, it will
+    /// Handles a group that the replicator rejected. The group is held if it can be proposed again. Otherwise, it will
     /// never be committed.
     private func rejected(_ cut: Cut, because rejection: ProposalRejection) {
         let loss = OverlayLoss(rejection)
         let dropped = self.state.withLock { state -> [Gates.Waiter]? in
             state.proposedSequence = cut.previous
             state.inFlight -= 1
-            if rejection == .queueFull, state.generation == cut.generation, state.term?.rawValue == cut.batch.term {
-                state.held = HeldPart(batch: cut.batch, part: cut.part, command: cut.command)
+            if rejection == .queueFull, state.generation == cut.generation, state.term?.rawValue == cut.group.term {
+                state.held = HeldPart(group: cut.group, part: cut.part, command: cut.command)
                 return nil
             }
-            // Remove the waiting sessions under the same lock, because another overlay can begin as soon as this batch
+            // Remove the waiting sessions under the same lock, because another overlay can begin as soon as this group
             // is no longer in flight.
             return state.gates.take(above: cut.previous)
         }
         guard let dropped else { return self.setAlarm(at: self.parts.clock.now + .milliseconds(2)) }
-        // Batches are proposed in order and without gaps, so no later batch of this overlay can be proposed.
+        // Groups are proposed in order and without gaps, so no later group of this overlay can be proposed.
         self.doomOverlay(
-            loss, generation: cut.generation, endingTerm: rejection == .notLeader ? Term(cut.batch.term) : nil)
+            loss, generation: cut.generation, endingTerm: rejection == .notLeader ? Term(cut.group.term) : nil)
         self.releaseUnusedSpace()
         for waiter in dropped { waiter.session.commitReached(waiter.ticket, .dropped(loss)) }
         if case .noSpace = loss { return }
         self.parts.events(.overlayLost(database: self.name, reason: loss.text))
     }
 
-    /// Handles a batch that is committed, or whose outcome this node will not learn.
+    /// Handles a group that is committed, or whose outcome this node will not learn.
     private func completed(_ cut: Cut, _ result: Result<LogIndex, ReplicationFailure>) {
-        let batch = cut.batch
+        let group = cut.group
         switch result {
-        case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: batch, at: index)
+        case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: group, at: index)
         case .success(let index):
-            if let record = batch.schemaChange?.record { self.definitions.willApply(record, at: index) }
-            let code = self.pager.apply(batch, at: index.rawValue)
+            if let record = group.schemaChange?.record { self.definitions.willApply(record, at: index) }
+            let code = self.pager.apply(group, at: index.rawValue)
             guard code.value == SQLITE_OK else { return self.postpone(cut, at: index, because: code) }
-            if batch.schemaChange != nil { self.definitions.schemaHasChanged() }
+            if group.schemaChange != nil { self.definitions.schemaHasChanged() }
             self.noteExistence()
-            let (receipts, digest) = (batch.receipts, self.pager.digest)
+            let (receipts, digest) = (group.receipts, self.pager.digest)
             if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
             let (waiters, alarm, isHolding) = self.state.withLock { state in
                 state.inFlight -= 1
                 state.writes.applied(receipts.count)
                 let now = self.parts.clock.now
-                if self.parts.configuration.pacesBatches, cut.part.count == 1 {
+                if self.parts.configuration.pacesGroups, cut.part.count == 1 {
                     state.pace.commitTime = now - cut.start
                 }
                 let alarm = state.applied(
                     index, digest: digest, now: now,
                     idleLimit: self.parts.configuration.checkpointIdleLimit)
                 self.parts.needed.note(&state, of: self.name)
-                state.appliedSequence = max(state.appliedSequence, batch.lastSequence)
+                state.appliedSequence = max(state.appliedSequence, group.lastSequence)
                 return (state.gates.take(through: state.appliedSequence), alarm, state.held != nil)
             }
-            // Start the next batch before notifying clients of this one. The lane itself picks up transactions that
+            // Start the next group before notifying clients of this one. The lane itself picks up transactions that
             // finish later.
             if self.lane.isHalted || self.pager.uncutPages > 0 || isHolding { self.lane.wake() }
             for waiter in waiters { waiter.session.commitReached(waiter.ticket, .committed) }
-            self.notifyWatchers(of: batch)
+            self.notifyWatchers(of: group)
             self.applied(alarm: alarm)
-            if cut.part.count > 1 { self.report(cut.part, of: batch) }
+            if cut.part.count > 1 { self.report(cut.part, of: group) }
         case .failure(let failure):
             self.lose(cut, OverlayLoss(failure))
         }
         self.settled.withLock { self.settled.broadcast() }
     }
 
-    /// Keeps a committed batch that could not be applied, for ``retryUnapplied()``. Its clients continue to wait.
+    /// Keeps a committed group that could not be applied, for ``retryUnapplied()``. Its clients continue to wait.
     private func postpone(_ cut: Cut, at index: LogIndex, because code: ResultCode) {
         do throws(EngineError) {
             let obstacle = try self.obstacle(code, at: index)
             self.state.withLock { $0.unapplied = (cut, index, obstacle.error) }
-            self.parts.unappliedBatch.exists.store(true, ordering: .releasing)
+            self.parts.unappliedGroup.exists.store(true, ordering: .releasing)
         } catch {
             self.lose(cut, .failed(error.message))
             self.parts.events(.failed(error))
         }
     }
 
-    /// Tries again to apply this node's own batch.
+    /// Tries again to apply this node's own group.
     ///
     /// - Returns: The reason why it still has to wait, or `nil` if it does not.
     func retryUnapplied() -> Obstacle? {
         guard let (cut, index, _) = self.state.withLock({ $0.unapplied.take() }) else { return nil }
         self.completed(cut, .success(index))
-        self.parts.unappliedBatch.exists.store(false, ordering: .releasing)
+        self.parts.unappliedGroup.exists.store(false, ordering: .releasing)
         return self.state.withLock { $0.unapplied?.error }.map { Obstacle(error: $0, database: self) }
     }
 
-    /// Discards the overlay after a batch whose outcome this node will not learn.
+    /// Discards the overlay after a group whose outcome this node will not learn.
     func lose(_ cut: Cut, _ loss: OverlayLoss) {
-        self.doomOverlay(loss, generation: cut.generation, endingTerm: Term(cut.batch.term))
+        self.doomOverlay(loss, generation: cut.generation, endingTerm: Term(cut.group.term))
         let waiters = self.state.withLock { state in
             state.inFlight -= 1
-            return state.gates.take(through: cut.part.isLast ? cut.batch.lastSequence : cut.previous)
+            return state.gates.take(through: cut.part.isLast ? cut.group.lastSequence : cut.previous)
         }
         self.dropAbandonedParts()
         self.releaseUnusedSpace()
@@ -259,7 +259,7 @@ extension Database {
                 if state.hasOverlay || state.generation != generation + 1 { return .unknown(loss) }
                 if sequence > state.proposedSequence { return .dropped(loss) }
                 if sequence <= state.appliedSequence { return .committed }
-                // No batch is in flight anymore, so this node will not learn the outcome.
+                // No group is in flight anymore, so this node will not learn the outcome.
                 if state.inFlight == 0 { return .unknown(loss) }
             }
             state.gates.insert(Gates.Waiter(sequence: sequence, session: session, ticket: ticket))
@@ -282,7 +282,7 @@ extension Database {
 
     // MARK: Entries from the log
 
-    /// Applies an entry that does not belong to a batch in flight, for example an entry from another leader. Call this
+    /// Applies an entry that does not belong to a group in flight, for example an entry from another leader. Call this
     /// only while there is no overlay.
     ///
     /// - Returns: The reason why the entry has to wait, or `nil` if it is applied.
@@ -319,7 +319,7 @@ extension Database {
         }
         self.noteExistence()
         self.recordSize(Int(self.pager.statistics.pages), at: index)
-        let whole = part.count > 1 ? self.state.withLock { $0.parts?.batch } : nil
+        let whole = part.count > 1 ? self.state.withLock { $0.parts?.group } : nil
         if let whole { self.notifyWatchers(of: whole) } else { self.notifyWatchers(of: pages) }
         let idleLimit = self.parts.configuration.checkpointIdleLimit
         let (now, digest) = (self.parts.clock.now, self.pager.digest)
