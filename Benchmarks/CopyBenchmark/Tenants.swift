@@ -5,7 +5,7 @@ import Dqlite
 /// The workloads `create` and `tenants` have a range such as `0-100` in place of a database, and respond with the
 /// number of their requests.
 struct Tenants: Sendable {
-    private static let migrations: DqliteMigrations = DqliteMigrations([
+    private static let migrations = DqliteMigrations([
         DqliteMigration(
             "001_tables",
             sql: (0..<20).map { "CREATE TABLE t\($0) (id INTEGER PRIMARY KEY, name TEXT UNIQUE, amount INT);" }.joined()

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Each subscriber has its own inbox, and each insert concerns one of them. The time is that of all three copies.
 final class FeedBenchmark: Sendable {
-    private static let subscribers: Int = 10_000
+    private static let subscribers = 10_000
 
     /// The first one leads.
     private let copies: [DqliteDatabase]
@@ -70,9 +70,9 @@ final class FeedBenchmark: Sendable {
     private func insert(for time: Duration, pause: Duration, isDelivered: Bool) async throws -> Double {
         let (start, end): (Double, ContinuousClock.Instant) = (ProcessFigures.ownProcessorTime(), .now + time)
         let before: Int = self.delivered.load(ordering: .relaxed)
-        var count: Int = 0
+        var count = 0
         repeat {
-            let inbox: String = String(Int.random(in: 0..<Self.subscribers))
+            let inbox = String(Int.random(in: 0..<Self.subscribers))
             try await self.copies[0].execute("INSERT INTO event (inbox, text) VALUES (\(inbox), hex(randomblob(40)))")
             count += 1
             if pause > .zero { try await Task.sleep(for: pause) }

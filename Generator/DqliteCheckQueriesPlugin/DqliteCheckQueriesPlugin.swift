@@ -5,7 +5,7 @@ import PackagePlugin
 @main
 struct DqliteCheckQueriesPlugin: CommandPlugin {
     func performCommand(context: PluginContext, arguments: [String]) throws {
-        var extractor: ArgumentExtractor = ArgumentExtractor(arguments)
+        var extractor = ArgumentExtractor(arguments)
         let deployed: [String] = extractor.extractOption(named: "against")
         guard deployed.count == 1, extractor.remainingArguments.count == 1 else {
             return Diagnostics.error("usage: swift package check-queries Sources/TARGET --against FOLDER-OR-REVISION")

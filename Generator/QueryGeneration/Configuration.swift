@@ -135,7 +135,7 @@ struct Configuration {
             self.dropped.insert(try Self.name(words).lowercased())
             return nil
         case ("ignored", 1...):
-            let sql: SQLText = SQLText(values.joined(separator: " "))
+            let sql = SQLText(values.joined(separator: " "))
             guard sql.count == 3, sql.isSymbol(1, "."), let table = sql.name(0), let column = sql.name(2) else {
                 throw Mistake(words[1].offset, "expected one TABLE.COLUMN")
             }
@@ -164,7 +164,7 @@ struct Configuration {
 
     /// Parses a name in SQL, which can have quotes.
     private static func name(_ words: ArraySlice<SourceFile.Word>) throws(Mistake) -> String {
-        let sql: SQLText = SQLText(words.map(\.text).joined(separator: " "))
+        let sql = SQLText(words.map(\.text).joined(separator: " "))
         guard let name = sql.count == 1 ? sql.name(0) : words.count == 1 ? words.first?.text : nil else {
             throw Mistake(words[words.startIndex].offset, "expected one name; put a name with spaces in double quotes")
         }

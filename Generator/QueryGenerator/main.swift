@@ -16,7 +16,7 @@ guard CommandLine.arguments.count == 3 || isCheck else {
 }
 ErrorOutput.reportCrashes()
 do throws(QueryFolder.FileError) {
-    let folder: QueryFolder = QueryFolder(CommandLine.arguments[1])
+    let folder = QueryFolder(CommandLine.arguments[1])
     let result = try folder.generate()
     for diagnostic in result.diagnostics { ErrorOutput.report(diagnostic) }
     if result.hasErrors { exit(1) }

@@ -22,7 +22,7 @@ struct NodeReplica: OwnReplica {
             completion(nil)
             return nil
         }
-        let copy: SessionCopy = SessionCopy(session: session)
+        let copy = SessionCopy(session: session)
         var context: RequestContext = ResponseRecorder.context(as: .opensCopy, wantsDeclaredTypes: false)
         context.requiresTransaction = false
         context.require(index: turn.index)
@@ -55,7 +55,7 @@ private final class SessionCopy: PrivateCopy {
         _ kind: RequestKind, _ body: [UInt8], _ context: RequestContext,
         completion: @escaping @Sendable (RecordedResponse?) -> Void
     ) {
-        let sink: ResponseRecorder = ResponseRecorder(interrupt: { self.session.interrupt() }, completion: completion)
+        let sink = ResponseRecorder(interrupt: { self.session.interrupt() }, completion: completion)
         do { try self.session.run(kind, body: ByteBuffer(bytes: body), context: context, sink: sink) } catch {
             completion(nil)
         }

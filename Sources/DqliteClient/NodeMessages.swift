@@ -21,7 +21,7 @@ extension DqliteError {
 }
 
 extension DqliteError.ServerInfo {
-    fileprivate static let rollback: String = "; the transaction was rolled back"
+    fileprivate static let rollback = "; the transaction was rolled back"
 
     /// Returns `true` if SQLite has missed one of these definitions. Older nodes say that in no other way.
     func misses(_ definitions: any OwnDefinitions) -> Bool { definitions.has(missingIn: self.message) }

@@ -38,7 +38,7 @@ struct ImportCommand: AsyncParsableCommand {
     var replace = false
 
     @Flag(help: "Rebuild indexes that have other rows than their tables. Rows that a damaged table lacks stay lost.")
-    var reindex: Bool = false
+    var reindex = false
 
     @Option(help: "The directory for a new node's data. It must not exist, or contain only imported databases.")
     var dataDir: String?

@@ -31,7 +31,7 @@ struct RecoverCommand: AsyncParsableCommand {
     var cluster: Servers?
 
     @Flag(help: "Continue even if databases are damaged. They stay unusable, and the node serves the others.")
-    var acceptDamage: Bool = false
+    var acceptDamage = false
 
     func run() async throws {
         var logger = Logger(label: "dqlite") { StreamLogHandler.standardError(label: $0) }

@@ -8,15 +8,15 @@ internal import Synchronization
 /// their limit has been opened, or an eighth of their budget has been applied.
 extension Engine {
     /// The number of databases that stay open however long they are idle.
-    static let lastingCount: Int = 16
+    static let lastingCount = 16
     private static let idleLimit: Duration = .seconds(60)
     /// The memory of an open file without its tables, pages, and connections, in bytes.
-    private static let fileMemory: Int = 12 << 10
+    private static let fileMemory = 12 << 10
     /// The most that the tables of a recently used database count, so that its size alone does not close it.
-    private static let recentTableMemory: Int = 320 << 10
+    private static let recentTableMemory = 320 << 10
     /// Many threads open a database in each of their turns at the engine's lock. The one thread that closes databases
     /// keeps up only if it does more in its turn.
-    private static let evictionsPerLock: Int = 32
+    private static let evictionsPerLock = 32
 
     /// A database that should close, and whether it loses its idle connections even if a client keeps it open.
     private typealias Surplus = (database: Database, losesConnections: Bool)
@@ -93,7 +93,7 @@ extension Engine {
         var retired: [EngineSession] = []
         let unused: [Database] = self.state.withLock { state in
             databases.filter { database in
-                let key: DatabaseKey = DatabaseKey(database.name)
+                let key = DatabaseKey(database.name)
                 guard state.closeReason == nil, let open = state.databases[key], open.database === database,
                     database !== state.applying, Self.retire(open, in: state, into: &retired)
                 else { return false }
@@ -113,7 +113,7 @@ extension Engine {
         let areLeaving: [Bool] = self.state.withLock { state in
             surplus.map { self.beginClosing($0.database, &state, retiring: &retired) }
         }
-        var isUnfinished: Bool = false
+        var isUnfinished = false
         for ((database, losesConnections), isLeaving) in zip(surplus, areLeaving) {
             if isLeaving || losesConnections { database.closeIdleConnections() }
             guard isLeaving else { continue }

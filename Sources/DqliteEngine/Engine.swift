@@ -32,9 +32,9 @@ package final class Engine: Sendable {
         /// The last sweep before which a client or an entry had used the database. A scan or a backup does not count.
         var lastSeen: Instant?
         /// Whether the database closes as soon as its file is complete.
-        var isSurplus: Bool = false
+        var isSurplus = false
         /// Whether the database has freed all that it can without a checkpoint, and was not used since.
-        var isResting: Bool = false
+        var isResting = false
         /// Whether the database is a ``RestoredDatabase`` that is still catching up. Nothing else may use it.
         var isRestoring = false
     }
@@ -46,9 +46,9 @@ package final class Engine: Sendable {
         /// Increases with each use of a database.
         var uses: UInt64 = 0
         /// The number of databases that were opened since the last sweep, or whose rest a session has ended.
-        var openings: Int = 0
+        var openings = 0
         /// The size of the entries that were applied from the log since the last sweep, in bytes.
-        var growth: Int = 0
+        var growth = 0
         var sessions: [UInt64: EngineSession] = [:]
         var lastSession: UInt64 = 0
         /// The last checkpoint of each database file when the engine started. Open databases track their own

@@ -56,7 +56,7 @@ package struct EngineConfiguration: Sendable {
     /// The maximum number of threads for short reads. A connection can use at most half of them, and the connections to
     /// a database can use three quarters. Some additional threads compile writes, and each database has one that runs
     /// them. Threads start when needed and end when idle.
-    package var maximumThreads: Int = 64
+    package var maximumThreads = 64
     /// How long a read may use one of these threads. Longer reads get additional threads and yield to each other, so
     /// that at most two per CPU run at the same time. Each connection can have one such read, and all connections
     /// together can have at least four times ``maximumThreads``. Further ones use the threads for short reads.
@@ -67,48 +67,48 @@ package struct EngineConfiguration: Sendable {
     /// 5% of this time.
     package var maximumThreadTime: Duration = .seconds(60)
     /// The maximum number of requests that wait for a thread. Further requests fail with SQLITE_BUSY (5).
-    package var maximumWaitingRequests: Int = 65_536
+    package var maximumWaitingRequests = 65_536
     /// The time after which an idle thread ends.
     package var threadIdleLimit: Duration = .seconds(10)
     /// The maximum number of databases. The same limit applies to the number of databases that sessions have open,
     /// which includes databases that do not exist yet.
-    package var maximumDatabases: Int = 1024
+    package var maximumDatabases = 1024
     /// The number of open databases above which the engine closes the files of those that no session uses.
-    package var maximumIdleDatabases: Int = 256
+    package var maximumIdleDatabases = 256
     /// The number of further databases that stay open, without connections, while their files lack pages.
-    package var maximumRestingDatabases: Int = 1024
+    package var maximumRestingDatabases = 1024
     /// The memory for idle connections and open files of all databases but the most recently used one, in bytes.
-    package var idleMemory: Int = 192 << 20
+    package var idleMemory = 192 << 20
     /// The maximum number of prepared statements of a session.
-    package var maximumStatementsPerSession: Int = 4096
+    package var maximumStatementsPerSession = 4096
     /// The maximum total size of the SQL of a session's prepared statements, in bytes.
-    package var maximumStatementBytesPerSession: Int = 16 << 20
+    package var maximumStatementBytesPerSession = 16 << 20
     /// The maximum total size of the SQL of prepared statements and of the rows in ``maximumHeldResult``, in bytes, for
     /// all sessions together. Above this limit, each session can still use 16 KiB.
-    package var maximumSessionMemory: Int = 512 << 20
+    package var maximumSessionMemory = 512 << 20
     /// The maximum size of the SQL of a request, in bytes.
-    package var maximumSQLSize: Int = 16 << 20
+    package var maximumSQLSize = 16 << 20
     /// The maximum size of a value or a row, in bytes. Larger ones fail with SQLITE_TOOBIG (18).
     ///
     /// This also limits the memory and time that one function call can take, because SQLite checks for interrupts and
     /// timeouts only between the instructions of its virtual machine, and a function call is one instruction. LIKE and
     /// GLOB take time proportional to the product of the sizes of their arguments, so a pattern may have at most 1000
     /// bytes. After a call of ``Engine/limitMemory(to:)``, the limit is lower for statements with values above 1 MiB.
-    package var maximumValueSize: Int = 64 << 20
+    package var maximumValueSize = 64 << 20
     /// The maximum size of the memory that SQLite may allocate to compile or run a statement, in bytes. A statement
     /// that needs more fails with SQLITE_NOMEM (7). This limit and the next one require ``Engine/limitMemory(to:)``.
-    package var maximumStatementMemory: Int = 256 << 20
+    package var maximumStatementMemory = 256 << 20
     /// The maximum size of the memory that SQLite may allocate for a connection, with its schema, its caches, and its
     /// compiled statements, in bytes.
-    package var maximumConnectionMemory: Int = 512 << 20
+    package var maximumConnectionMemory = 512 << 20
     /// The maximum total size of SQLite's temporary files, in bytes. SQLite uses them to sort rows, for indexes that it
     /// creates for a statement, and for TEMP tables. A statement that needs more fails with SQLITE_FULL (13).
-    package var maximumTemporarySize: Int = 4 << 30
+    package var maximumTemporarySize = 4 << 30
     /// The number of compiled statements that a session's write connection caches by their SQL. A read connection,
     /// which sessions share, has one cache for the SQL of requests and one for prepared statements. Each of them holds
     /// four times this number. A prepared statement that is not in the cache is compiled again. Statements with more
     /// than 256 KiB of SQL, or that occupy more than 1 MiB, are never cached.
-    package var statementCacheCapacity: Int = 64
+    package var statementCacheCapacity = 64
     /// How long a request may run. After this time, it fails with SQLITE_INTERRUPT (9). The time in which the client
     /// does not read the result does not count.
     package var maximumStatementDuration: Duration = .seconds(600)
@@ -122,9 +122,9 @@ package struct EngineConfiguration: Sendable {
     /// request fails.
     package var maximumResultPause: Duration = .seconds(600)
     /// The approximate maximum size of a part of a result, in bytes. A larger row gets its own part.
-    package var partSize: Int = 65_536
+    package var partSize = 65_536
     /// The largest PRAGMA cache_size that a session may set, in bytes.
-    package var maximumCacheSize: Int = 64 << 20
+    package var maximumCacheSize = 64 << 20
     /// How long ``Engine/close(because:)`` waits for running work to end.
     package var closeTimeout: Duration = .seconds(10)
 

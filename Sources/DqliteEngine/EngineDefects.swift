@@ -50,7 +50,7 @@
         /// Lets a live query wait although its last read has changed.
         package static let keepsWaitingAfterChange = EngineDefects(rawValue: 1_048_576)
         /// Commits a replay whose results differ from those of the private copy.
-        package static let skipsComparison: EngineDefects = EngineDefects(rawValue: 2_097_152)
+        package static let skipsComparison = EngineDefects(rawValue: 2_097_152)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

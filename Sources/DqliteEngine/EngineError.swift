@@ -23,7 +23,7 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether a file operation has found the disk full. The code `full` also stands for other limits.
     package var lacksSpace = false
     /// Whether only the message can tell the client that the request may have left changes.
-    package var mentionsChanges: Bool = false
+    package var mentionsChanges = false
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 

@@ -82,5 +82,5 @@ extension FailureResponse {
 
     /// The start of the message in the dqlite encoding if neither the code nor the SQL shows that the outcome may be
     /// other than "not committed". Older clients take the end of a message for the name of a constraint.
-    package static let changesPrefix: String = "the statement may have left changes: "
+    package static let changesPrefix = "the statement may have left changes: "
 }

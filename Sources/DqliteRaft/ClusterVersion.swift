@@ -22,9 +22,9 @@ package struct ClusterVersion: RawRepresentable, Hashable, Comparable, Sendable,
     /// The first version in which all members keep to a record that gives one of SQLite's names another meaning.
     package static let replacedDefinitions = ClusterVersion(rawValue: 5)
     /// The first version that records the moves of the members' data directories.
-    package static let moves: ClusterVersion = ClusterVersion(rawValue: 6)
+    package static let moves = ClusterVersion(rawValue: 6)
     /// The first version whose continuous backup can have compressed objects, which an older leader cannot continue.
-    package static let compressedBackups: ClusterVersion = ClusterVersion(rawValue: 6)
+    package static let compressedBackups = ClusterVersion(rawValue: 6)
     /// The newest version that this program supports.
     package static let newest = ClusterVersion(rawValue: 6)
 

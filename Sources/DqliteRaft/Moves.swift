@@ -14,7 +14,7 @@ package struct Move: RawRepresentable, Hashable, Sendable {
 /// The last move alone would not be enough, because a node can move again before the cluster has recorded it.
 package struct Moves: Hashable, Sendable {
     /// The number of moves that a directory remembers.
-    package static let maximumCount: Int = 64
+    package static let maximumCount = 64
 
     private var list: [Move] = []
 

@@ -95,7 +95,7 @@ package struct Raft: Sendable {
     /// The capacity that this node reports to the leader. Its owner keeps it up to date.
     package var capacity = Capacity()
     /// Whether this node has much left to apply, so that other voters should lead. Its owner keeps this up to date.
-    package var isBehind: Bool = false
+    package var isBehind = false
     /// The newest committed entry that frees disk space. The owner keeps it up to date.
     package var lastDeletion = LogIndex.zero
     /// Whether the last message of a leader had ``DataReport/urges``.

@@ -119,7 +119,7 @@ package enum SQLText {
             for token in SQLTokens(sql, from: first.range.upperBound) {
                 if token.kind == .semicolon || token.isWord("RETURNING", in: sql) { break }
                 guard names.contains(where: { token.isWord($0, in: sql) }) else { continue }
-                var rest: SQLTokens = SQLTokens(sql, from: token.range.upperBound)
+                var rest = SQLTokens(sql, from: token.range.upperBound)
                 if rest.next()?.isSymbol("(", in: sql) == true, rest.next()?.isSymbol(")", in: sql) == true {
                     return true
                 }

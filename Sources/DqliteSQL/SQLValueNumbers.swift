@@ -1,11 +1,11 @@
 /// Assigns values to placeholders as SQLite does. Each statement takes the values after those of the previous one.
 struct SQLValueNumbers {
-    private var earlier: Int = 0
-    private var highest: Int = 0
+    private var earlier = 0
+    private var highest = 0
     private var names: [[UInt8]: Int] = [:]
-    private var followsCreate: Bool = false
+    private var followsCreate = false
     /// The arguments of a virtual table are text for its module, such as `path=:memory:`.
-    private var isVirtualTable: Bool = false
+    private var isVirtualTable = false
 
     /// The number of values that the tokens so far take.
     var count: Int { self.earlier + self.highest }
@@ -35,7 +35,7 @@ extension SQLText {
     /// Returns the number of values that the placeholders of all statements take.
     package static func valueCount(of sql: String) -> Int {
         self.withBytes(of: sql) { sql in
-            var numbers: SQLValueNumbers = SQLValueNumbers()
+            var numbers = SQLValueNumbers()
             for token in SQLTokens(sql) { _ = numbers.take(token, in: sql) }
             return numbers.count
         }

@@ -37,8 +37,8 @@ package struct Backlog: Sendable {
     /// The longest time without a grant that the oldest call has seen.
     private var pause = (length: 0.0, end: -Double.infinity)
     /// Rises with each grant in which the oldest call was abandoned, and falls with each other grant.
-    private var abandonedGrants: Int = 0
-    private var isGrantAbandoned: Bool = false
+    private var abandonedGrants = 0
+    private var isGrantAbandoned = false
     private var overload: Overload?
     private var nextSearch = -Double.infinity
     /// When an overload may next end on trial, and how long after the last trial that is.

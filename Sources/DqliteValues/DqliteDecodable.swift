@@ -65,7 +65,7 @@ extension BinaryFloatingPoint where Self: DqliteDecodable {
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Self {
         switch cell.content {
         case .real(let value):
-            let rounded: Self = Self(value)
+            let rounded = Self(value)
             guard rounded.isFinite || !value.isFinite else { throw cell.mismatch(.outOfRange, as: Self.self) }
             return rounded
         case .integer(let value):

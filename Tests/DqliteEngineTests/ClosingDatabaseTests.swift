@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test func fileStaysIfItHasGotContentSinceItWasSeenBlank() throws {
-        let engine: TestEngine = try TestEngine()
+        let engine = try TestEngine()
         let session: TestSession = try engine.session()
         try session.exec("CREATE TABLE t AS SELECT 1 AS a")
         session.close()

@@ -17,7 +17,7 @@ import Testing
 
     @Test(arguments: ["PRAGMA data_version", "PRAGMA main.DATA_VERSION", "SELECT * FROM pragma_data_version"])
     func closingIdleConnectionsHidesNoCommit(sql: String) throws {
-        let engine: TestEngine = try TestEngine()
+        let engine = try TestEngine()
         let (reader, writer): (TestSession, TestSession) = (try engine.session(), try engine.session())
         try writer.exec("CREATE TABLE t (a)")
         let before: [[Value]] = try reader.query(sql).rows
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func sessionFailsIfItsCounterIsLost() throws {
-        let engine: TestEngine = try TestEngine()
+        let engine = try TestEngine()
         let session: TestSession = try engine.session()
         _ = try session.query("PRAGMA data_version")
         try engine.log.loseLeadership(engine.engine)
@@ -41,7 +41,7 @@ import Testing
 
     /// FTS5 runs the PRAGMA itself.
     @Test func fullTextSearchKeepsNoConnection() throws {
-        let engine: TestEngine = try TestEngine()
+        let engine = try TestEngine()
         let session: TestSession = try engine.session()
         try session.exec("CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('a'); SELECT * FROM f('a')")
         self.closeIdleConnections(of: engine)

@@ -15,7 +15,7 @@ import Testing
         let start: Instant = .now
         var queue = WriterQueue()
         var hangUps: [Int: [UInt64]] = [:]
-        var successes: Int = 0
+        var successes = 0
         for time in 0..<20_000 {
             let now: Instant = start + .milliseconds(time)
             if let holder = queue.holder, now - holder.since >= .milliseconds(25) {

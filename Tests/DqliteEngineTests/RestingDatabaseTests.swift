@@ -12,8 +12,8 @@ import Testing
 /// Counts the syncs of a node whose entries change more databases than may keep their connections (rule 80).
 @Suite(.exclusive, .serialized, .timeLimit(.minutes(3))) struct RestingDatabaseTests {
     private static let syncs: Mutex<(files: Int, directory: Int)> = Mutex((0, 0))
-    private let tenants: Int = 16
-    private let rounds: Int = 20
+    private let tenants = 16
+    private let rounds = 20
 
     /// Returns an engine in which two databases keep their connections, and begins to count its syncs.
     private func engine(after earlier: TestEngine? = nil, leads: Bool, memory: Int) throws -> TestEngine {
@@ -64,7 +64,7 @@ import Testing
         try replicate(to: away)
         away.engine.close()
         let follower: TestEngine = try self.engine(after: away, leads: false, memory: memory)
-        var peak: Int = 0
+        var peak = 0
         for _ in 0..<self.rounds {
             try self.run(sql, on: leader)
             try replicate(to: follower)

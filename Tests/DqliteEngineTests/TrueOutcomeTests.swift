@@ -121,7 +121,7 @@ import Testing
     ])
     func driverIsNotInvitedToRepeatAWrite(_ before: String, _ sql: String, _ code: UInt64) throws {
         for encoding in [WireEncoding.dqlite, .protobuf] {
-            let engine: HeldEngine = try HeldEngine(after: Self.schema)
+            let engine = try HeldEngine(after: Self.schema)
             let session: TestSession = try engine.session(encoding)
             try engine.run(before, in: session)
             let sink: CollectingSink = try engine.send(sql, in: session, as: sql.contains("RETURNING") ? .query : .exec)

@@ -33,7 +33,7 @@ struct BackgroundGuideClusterTests {
     }
 
     @Test func errorOfTheWorkEndsTheStartOfTheCluster() async throws {
-        let log: MessageLog = MessageLog()
+        let log = MessageLog()
         let error = await #expect(throws: DqliteError.self) {
             try await DqliteTestCluster.withDatabases(logger: Logger(label: "test") { _ in log }, running: sendOutbox) {
                 try await $0.waitUntil { _ in false }

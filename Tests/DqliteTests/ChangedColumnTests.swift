@@ -85,7 +85,7 @@ private struct Shop: DqliteRecord {
             // The own node runs a repeated query on the calling thread.
             func check(_ statements: [String], return expected: String?) async throws {
                 for sql in statements {
-                    var batch: DqliteBatch = DqliteBatch()
+                    var batch = DqliteBatch()
                     batch.add(DqliteQuery(unsafeSQL: sql))
                     var rows: [DqliteRow] =
                         route == .dqliteEncoding ? [] : try await client.execute(batch).outputs[0].rows

@@ -46,7 +46,7 @@ private struct Item: Codable, Equatable, DqliteRecord {
             let records: [SaleRecord] = try await client.records("SELECT * FROM sale", as: SaleRecord.self).collect()
             #expect(sales[0].paidAt?.value.timeIntervalSince1970 == 1_800_000_000)
             for reminders in ["reminders", "json(reminders)"] {
-                let array: String = """
+                let array = """
                     json_group_array(json_object('id', id, 'paid_at', paid_at, 'is_gift', is_gift, 'price', price,
                         'note', note, 'reminders', \(reminders), 'weight', weight))
                     """
@@ -55,7 +55,7 @@ private struct Item: Codable, Equatable, DqliteRecord {
                 #expect(items.map(\.sales) == [sales])
                 #expect(try JSONDecoder().decode([[String: [Sale]]].self, from: JSONEncoder().encode(items)).count == 1)
             }
-            let ordered: String = """
+            let ordered = """
                 json_group_array(o) FROM (SELECT json_object('weight', weight, 'paid_at', paid_at) AS o FROM sale
                     ORDER BY id LIMIT 2)
                 """

@@ -16,7 +16,7 @@ final class DeploymentTests: Sendable {
     private enum OldKind: String, DqliteDecodable { case mail }
     private enum NewKind: String, DqliteDecodable { case mail, push }
 
-    private static let main: DqliteMigrations = DqliteMigrations([
+    private static let main = DqliteMigrations([
         DqliteMigration("1", sql: "CREATE TABLE tenant (name TEXT PRIMARY KEY)")
     ])
     private static let steps: [DqliteMigration] = [
@@ -40,7 +40,7 @@ final class DeploymentTests: Sendable {
     ]
     private static let tenants: [String] = ["a", "b", "bad"]
 
-    private let log: MessageLog = MessageLog()
+    private let log = MessageLog()
     private let requests: Atomic<Int> = Atomic(0)
     private let isLoaded: Atomic<Bool> = Atomic(false)
     private let acknowledged: Mutex<[String]> = Mutex([])

@@ -6,7 +6,7 @@ import Testing
 
 @Suite(.exclusive, .timeLimit(.minutes(1))) struct ExistingDatabaseTests {
     private static let create: DqliteQuery = "CREATE TABLE IF NOT EXISTS t (n)"
-    private static let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: Self.create.sql)])
+    private static let migrations = DqliteMigrations([DqliteMigration("1", sql: Self.create.sql)])
 
     private func expectMissing(at location: SourceLocation = #_sourceLocation, _ body: () async throws -> Any?) async {
         let error = await #expect(throws: DqliteError.self, sourceLocation: location) { _ = try await body() }
@@ -17,7 +17,7 @@ import Testing
 
     @Test(arguments: Route.allCases) func missingDatabaseIsNotCreated(route: Route) async throws {
         try await route.with { client, main in
-            let name: String = "a%41?b#\u{301}"
+            let name = "a%41?b#\u{301}"
             await self.expectMissing { try await client.existingDatabase(named: name, migrations: Self.migrations) }
             try await main.database(named: name).execute("CREATE VIEW v AS SELECT 1")
             let tenant: DqliteClient = try await client.existingDatabase(named: name, migrations: Self.migrations)

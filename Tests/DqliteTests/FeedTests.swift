@@ -9,7 +9,7 @@ import Testing
 /// Tests the feed of `Examples/Service`, which docs/reads.md describes.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 final class FeedTests: Sendable {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE event (id INTEGER PRIMARY KEY AUTOINCREMENT, inbox TEXT NOT NULL, text TEXT NOT NULL);
         CREATE INDEX event_inbox ON event (inbox);
         """
@@ -39,10 +39,10 @@ final class FeedTests: Sendable {
     }
 
     @Test func subscribersGetEachEventOnceThroughFailures() async throws {
-        let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema)])
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema)])
         try await DqliteTestCluster.withDatabases(migrations: migrations) { cluster in
             let writer: DqliteDatabase = try cluster.database(3)
-            let feed: Feed = Feed(try cluster.database(2), logger: Copies.logger)
+            let feed = Feed(try cluster.database(2), logger: Copies.logger)
             let fast: Task<Void, any Error> = Task { try await self.follow("fast", on: feed) }
             let slow: Task<Void, any Error> = Task { try await self.follow("slow", on: feed) }
             try await eventually { feed.subscribers.count == 2 }
@@ -78,7 +78,7 @@ final class FeedTests: Sendable {
 
     /// A server waits for its handlers before the feed stops.
     @Test func gracefulShutdownEndsSubscriptions() async throws {
-        let migrations: DqliteMigrations = DqliteMigrations([
+        let migrations = DqliteMigrations([
             DqliteMigration("1", sql: Self.schema + "INSERT INTO event VALUES (1, 'fast', '')")
         ])
         let work: @Sendable (DqliteDatabase) async throws -> Void = { try await self.follow("fast", on: Feed($0)) }
@@ -150,7 +150,7 @@ final class FeedTests: Sendable {
         }
         try await DqliteTestCluster.withDatabases(nodes: 1, migrations: DqliteMigrations(migrations)) { cluster in
             let database: DqliteDatabase = try cluster.database(1)
-            let feed: Feed = Feed(database, logger: Copies.logger)
+            let feed = Feed(database, logger: Copies.logger)
             async let _: Void = feed.run()
             for try await _ in feed.changes(in: "bookmarks") { break }
             #expect(feed.subscribers.isEmpty)

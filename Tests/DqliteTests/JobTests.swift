@@ -14,7 +14,7 @@ final class JobTests: Sendable {
     private struct Refused: Error { var text: String }
     private typealias Work = @Sendable (DqliteDatabase) async throws -> Void
 
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE outbox (id INTEGER PRIMARY KEY, text TEXT);
         CREATE TABLE tenant (id INTEGER);
         CREATE TABLE job (
@@ -22,8 +22,8 @@ final class JobTests: Sendable {
         );
         CREATE INDEX job_due ON job (due);
         """
-    private let log: MessageLog = MessageLog()
-    private let metrics: TestMetrics = TestMetrics()
+    private let log = MessageLog()
+    private let metrics = TestMetrics()
     private let attempts: Mutex<[(text: String, time: ContinuousClock.Instant)]> = Mutex([])
 
     private var sent: [String] { self.attempts.withLock { $0.map(\.text) } }
@@ -161,7 +161,7 @@ final class JobTests: Sendable {
     @Test func jobRunsWhenItIsDueAndItsQueryWorksAgain() async throws {
         let work: Work = { database in
             try await database.runJobs { snapshot, limit in
-                var query: DqliteQuery = DqliteQuery(
+                var query = DqliteQuery(
                     unsafeSQL: """
                         -- name: dueJobs :many
                         SELECT * FROM job WHERE due <= unixepoch() ORDER BY due LIMIT :limit;
@@ -206,7 +206,7 @@ final class JobTests: Sendable {
     }
 
     @Test func tenantsComeAndGoBesideABadOne() async throws {
-        let migrations: DqliteMigrations = DqliteMigrations(
+        let migrations = DqliteMigrations(
             Outbox.migrations.migrations + [DqliteMigration("2", sql: "CREATE UNIQUE INDEX once ON outbox (text)")])
         @Sendable func send(_ text: String) async throws { try await self.send(text) }
         let work: Work = { database in

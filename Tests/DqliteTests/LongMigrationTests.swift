@@ -12,7 +12,7 @@ import Testing
 
     @Test(arguments: [true, false]) func migrationBeyondALimitFailsOnce(limitsTransaction: Bool) async throws {
         let runs: Mutex<Int> = Mutex(0)
-        let pause: DqliteFunction = DqliteFunction("pause") { (milliseconds: Int) in
+        let pause = DqliteFunction("pause") { (milliseconds: Int) in
             if milliseconds == 0 { runs.withLock { $0 += 1 } }
             return Int(usleep(UInt32(milliseconds) * 1000))
         }
@@ -65,7 +65,7 @@ import Testing
         } _: { cluster in
             try await cluster.database(1).execute(
                 "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 500) INSERT INTO t SELECT hex(i) FROM n")
-            let slow: DqliteCollation = DqliteCollation("own", version: 2) { (text: String) -> String in
+            let slow = DqliteCollation("own", version: 2) { (text: String) -> String in
                 usleep(2000)
                 return text
             }
@@ -81,7 +81,7 @@ import Testing
 
     @Test func errorNamesTheTimeoutOfMigrate() async throws {
         try await Route.socket.with { client, _ in
-            let slow: DqliteMigration = DqliteMigration("slow", schedule: .whenMissing, sql: Self.endless)
+            let slow = DqliteMigration("slow", schedule: .whenMissing, sql: Self.endless)
             let error = await #expect(throws: DqliteError.self) {
                 try await client.migrate(DqliteMigrations([slow]), timeout: .seconds(2))
             }

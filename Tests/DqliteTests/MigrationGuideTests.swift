@@ -105,10 +105,10 @@ private enum Migrations {
 
     @Test func tenantMigratesAfterItsRowsAreCorrected() async throws {
         try await Self.withClient { database in
-            let name: String = "tenant-7"
+            let name = "tenant-7"
             try await database.database(named: name, migrations: Migrations.all)
                 .execute("INSERT INTO book (title) VALUES ('seed')")
-            let migrations: DqliteMigrations = DqliteMigrations(
+            let migrations = DqliteMigrations(
                 Migrations.all.migrations + [.init("0003", sql: "CREATE UNIQUE INDEX title ON book (title)")])
             let error = await #expect(throws: DqliteError.self) {
                 try await database.existingDatabase(named: name, migrations: migrations)

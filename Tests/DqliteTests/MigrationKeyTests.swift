@@ -23,7 +23,7 @@ import Testing
             try await client.execute(Self.schema)
             // The connection of this transaction keeps the compiled statement for the first migration.
             _ = try? await client.write { try await $0.execute("DELETE FROM parent") }
-            let long: String = String(repeating: "x", count: 300)
+            let long = String(repeating: "x", count: 300)
             for sql in [
                 "DELETE FROM parent", "UPDATE parent SET code = 'b'", "REPLACE INTO parent VALUES (2, 'a', 'm')",
                 "INSERT INTO child (p) VALUES (2)", "UPDATE child SET p = 2", "DROP TABLE parent",

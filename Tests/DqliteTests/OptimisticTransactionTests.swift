@@ -20,7 +20,7 @@ struct OptimisticTransactionTests {
     }
 
     @Test func clientWithoutFollowerTakesNoLock() async throws {
-        let setup: DqliteMigration = DqliteMigration("1", sql: "CREATE TABLE account AS SELECT 1 AS id, 100 AS balance")
+        let setup = DqliteMigration("1", sql: "CREATE TABLE account AS SELECT 1 AS id, 100 AS balance")
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([setup])) { _, client in
             var seen: [Int] = []
             try await client.withOptimisticTransaction { snapshot, writes in

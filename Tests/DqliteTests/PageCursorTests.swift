@@ -16,7 +16,7 @@ struct PageCursorTests {
         }
     }
 
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE post (id INTEGER PRIMARY KEY, author INTEGER NOT NULL, created INTEGER NOT NULL, text TEXT);
         CREATE INDEX post_created ON post (created);
         CREATE INDEX post_author ON post (author, created);
@@ -36,7 +36,7 @@ struct PageCursorTests {
     }
 
     @Test func pagesHaveEachRowOnceAndUseAnIndex() async throws {
-        let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema)])
+        let migrations = DqliteMigrations([DqliteMigration("1", sql: Self.schema)])
         try await DqliteTestCluster.with(nodes: 1, migrations: migrations) { _, database in
             func plan(_ query: DqliteQuery) async throws -> [String] {
                 try await database.query("EXPLAIN QUERY PLAN \(query)").decode((Int, Int, Int, String).self).collect()

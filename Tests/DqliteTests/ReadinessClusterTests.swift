@@ -19,7 +19,7 @@ import Testing
         }
         return try await channel?.executeThenClose { inbound, outbound in
             try await outbound.write(ByteBuffer(string: "GET /readyz HTTP/1.0\r\n\r\n"))
-            var text: String = ""
+            var text = ""
             for try await part in inbound { text += String(buffer: part) }
             return text
         } ?? ""
@@ -30,8 +30,8 @@ import Testing
         try await DqliteTestCluster.withDatabases(nodes: 1) {
             $0.node.httpAddress = .hostname("127.0.0.1", port: port)
         } _: { cluster in
-            let bad: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: "DROP TABLE missing")])
-            let second: DqliteDatabase = DqliteDatabase("shop", on: try cluster.database(1), migrations: bad)
+            let bad = DqliteMigrations([DqliteMigration("1", sql: "DROP TABLE missing")])
+            let second = DqliteDatabase("shop", on: try cluster.database(1), migrations: bad)
             await #expect(throws: DqliteError.self) { try await second.run() }
             try await eventually { try await self.readiness(at: port).contains(" 200 ") }
         }
@@ -39,22 +39,22 @@ import Testing
 
     @Test func newClusterFormsBeforeItsMigrationsAndIsReadyAfterThem() async throws {
         let isHeld: Mutex<Bool> = Mutex(true)
-        let holds: DqliteFunction = DqliteFunction("holds") { (_: Int) in
+        let holds = DqliteFunction("holds") { (_: Int) in
             usleep(10_000)
             return isHeld.withLock { $0 }
         }
-        let sql: String = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i FROM n WHERE holds(i)) SELECT count(*) FROM n"
+        let sql = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i FROM n WHERE holds(i)) SELECT count(*) FROM n"
         let ports: [Int] = (0..<6).map { _ in LoopbackPort.unassigned() }
         let addresses: [DqliteAddress] = ports.map { .hostname("127.0.0.1", port: $0) }
         try await withTemporaryDirectoryAsync { path in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
                 for index in 0..<3 {
-                    var configuration: DqliteConfiguration = DqliteConfiguration(
+                    var configuration = DqliteConfiguration(
                         members: Array(addresses[3...]), address: addresses[3 + index],
                         dataDirectory: "\(path)/\(index)")
                     (configuration.node.httpAddress, configuration.node.functions) = (addresses[index], [holds])
-                    let database: DqliteDatabase = DqliteDatabase(
+                    let database = DqliteDatabase(
                         "test", configuration: configuration,
                         migrations: DqliteMigrations([DqliteMigration("1", sql: sql)]), logger: Copies.logger)
                     group.addTask { try await database.run() }

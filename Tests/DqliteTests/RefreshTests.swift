@@ -11,14 +11,14 @@ import Testing
 struct RefreshTests {
     private struct Refused: Error {}
 
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE job (
             id INTEGER PRIMARY KEY, text TEXT NOT NULL,
             due INTEGER NOT NULL DEFAULT (unixepoch()), failures INTEGER NOT NULL DEFAULT 0
         );
         CREATE INDEX job_due ON job (due);
         """
-    private static let migrations: DqliteMigrations = DqliteMigrations([DqliteMigration("1", sql: schema)])
+    private static let migrations = DqliteMigrations([DqliteMigration("1", sql: schema)])
 
     private func runJobs(_ database: DqliteDatabase, send: @escaping @Sendable (String) async throws -> Void)
         async throws

@@ -11,7 +11,7 @@ struct TemporaryDirectoryTests {
 
     @Test(arguments: [DqliteConnectionConfiguration.Encoding.protobuf, .dqlite])
     func timeoutNamesTheMissingDirectory(_ encoding: DqliteConnectionConfiguration.Encoding) async throws {
-        let table: DqliteMigration = DqliteMigration("1", sql: "CREATE TABLE t (a)")
+        let table = DqliteMigration("1", sql: "CREATE TABLE t (a)")
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([table])) { cluster, _ in
             var configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
             configuration.connection.encoding = encoding

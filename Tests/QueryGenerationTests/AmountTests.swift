@@ -5,7 +5,7 @@ import Testing
 
 /// A number that is computed from cents keeps its unit, or needs an annotation. Each statement calls it `x`.
 @Suite(.exclusive) struct AmountTests {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE t (id INTEGER PRIMARY KEY, a INTEGER NOT NULL, b INTEGER, n INTEGER NOT NULL);
         CREATE VIEW v AS SELECT n, sum(a) AS total FROM t GROUP BY n
         """

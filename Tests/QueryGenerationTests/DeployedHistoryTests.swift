@@ -7,13 +7,13 @@ import Testing
 
 /// The deployed migrations must be the first ones of a release.
 @Suite(.exclusive) struct DeployedHistoryTests {
-    private static let first: String = "CREATE TABLE a (\n    id\n);\n"
+    private static let first = "CREATE TABLE a (\n    id\n);\n"
     private static let files: [String: String] = [
         "1_a.sql": first, "3_c.sql": "CREATE TABLE c (id);", "R__r.sql": "SELECT 1;",
     ]
 
     @Test func checkRejectsWhatMigrateRejects() async throws {
-        let deployed: MigrationProject = try MigrationProject(Self.files)
+        let deployed = try MigrationProject(Self.files)
         let checksum: String = try deployed.migrations().migrations[0].checksum
         let texts: [String] = [
             Self.first.replacing("\n", with: "\r\n"), Self.first.replacing("\n", with: "\r"), "\u{feff}" + Self.first,
@@ -31,7 +31,7 @@ import Testing
             for (name, text, finding) in edits {
                 var files: [String: String] = Self.files
                 files[name] = text
-                let project: MigrationProject = try MigrationProject(files)
+                let project = try MigrationProject(files)
                 let keys: [String] = try ReleaseCheck(project.generate(), against: deployed.generate()).keys
                 let migrations: DqliteMigrations = try project.migrations()
                 let isAccepted: Bool = (try? await client.migrate(migrations)) != nil
@@ -49,16 +49,16 @@ import Testing
     }
 
     @Test(.realTime("it runs Git")) func revisionComesFromGit() throws {
-        let project: MigrationProject = try MigrationProject([
+        let project = try MigrationProject([
             "/db/1_a.sql": Self.first, "/My App/Queries/A.sql": "-- name: all :many\nSELECT * FROM a;",
             "/.gitattributes": "* export-ignore",
         ])
-        let script: String = """
+        let script = """
             unset $(git rev-parse --local-env-vars) && cd "$0" && ln -s ../db "My App/Migrations" &&
             git init -q && git add . && git tag deployed $(git write-tree) && rm -r db "My App/Queries"
             """
         try #require(QueryFolder.run(["sh", "-c", script, project.folder.path]))
-        let folder: QueryFolder = QueryFolder(project.folder.path + "/My App")
+        let folder = QueryFolder(project.folder.path + "/My App")
         let deployed: QueryGeneration = try folder.deployed("deployed")
         #expect(deployed.statements.map(\.name) == ["all"] && deployed.migrations.map(\.name) == ["1_a"])
         #expect(throws: QueryFolder.FileError.self) { try folder.deployed("missing") }

@@ -5,13 +5,13 @@ import Testing
 
 /// A line `ignored:` gives the code that the program has after the column is dropped.
 @Suite(.exclusive) struct IgnoredColumnTests {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE customer (id INTEGER PRIMARY KEY, fax TEXT NOT NULL UNIQUE, name TEXT NOT NULL);
         CREATE TABLE office (customer INTEGER NOT NULL, fax TEXT);
         CREATE VIEW named AS SELECT * FROM customer WHERE name <> '';
         CREATE VIRTUAL TABLE note USING fts5 (text);
         """
-    private static let index: String = "CREATE INDEX by_fax ON customer (name) WHERE fax <> ''"
+    private static let index = "CREATE INDEX by_fax ON customer (name) WHERE fax <> ''"
 
     @Test(arguments: [
         "SELECT * FROM customer", "SELECT name, id FROM customer", "SELECT * FROM named",
@@ -23,7 +23,7 @@ import Testing
     ])
     func codeIsThatOfTheSchemaWithoutTheColumn(_ sql: String) {
         func code(_ schema: String, _ line: String) -> [String] {
-            let result: QueryGeneration = QueryGeneration(
+            let result = QueryGeneration(
                 migrations: [SourceFile(path: "1_schema.sql", text: schema)], queries: [SampleSchema.file(sql)],
                 configuration: SourceFile(path: "queries.conf", text: "defaults: 5\n" + line))
             #expect(result.diagnostics == [])

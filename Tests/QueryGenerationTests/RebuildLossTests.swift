@@ -4,7 +4,7 @@ import Testing
 @testable import QueryGeneration
 
 @Suite(.exclusive) struct RebuildLossTests {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE t (a, b);
         CREATE TABLE k (a UNIQUE, b, c, UNIQUE (b, c));
         CREATE UNIQUE INDEX one ON t (a);

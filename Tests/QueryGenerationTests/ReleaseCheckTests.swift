@@ -5,23 +5,23 @@ import Testing
 
 /// The check reports a migration exactly if it changes what a deployed statement does in plain SQLite.
 @Suite(.exclusive) struct ReleaseCheckTests {
-    private static let customer: String = """
+    private static let customer = """
         id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, fax TEXT, city TEXT,
         state TEXT NOT NULL DEFAULT 'new' CHECK (state IN ('new', 'old'))
         """
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE customer (\(customer));
         CREATE TABLE member (customer_id INTEGER REFERENCES customer ON DELETE CASCADE, city TEXT);
         CREATE VIEW lonely AS SELECT * FROM customer WHERE NOT EXISTS (SELECT 1 FROM member WHERE customer_id = id);
         """
-    private static let rows: String = """
+    private static let rows = """
         INSERT INTO customer VALUES (1, 'Ada', '01', 'Rome', 'new'), (2, 'Bob', '02', 'Oslo', 'old');
         INSERT INTO member VALUES (1, 'Rome'), (2, 'Bern');
         """
-    private static let select: String = "SELECT id, name, fax, city, state FROM customer"
-    private static let insert: String = "INSERT INTO customer (name, city) VALUES ('Eve', 'Rome') RETURNING id"
-    private static let delete: String = "DELETE FROM customer WHERE id = 1 RETURNING id"
-    private static let replace: String = "REPLACE INTO customer (id, name) VALUES (1, 'Ada') RETURNING id"
+    private static let select = "SELECT id, name, fax, city, state FROM customer"
+    private static let insert = "INSERT INTO customer (name, city) VALUES ('Eve', 'Rome') RETURNING id"
+    private static let delete = "DELETE FROM customer WHERE id = 1 RETURNING id"
+    private static let replace = "REPLACE INTO customer (id, name) VALUES (1, 'Ada') RETURNING id"
 
     private static let children = "SELECT json_group_array(json_object('name', name, 'state', state)) FROM customer"
     private static let withoutFax = "(id, name, city, state) SELECT id, name, city, state"
@@ -205,7 +205,7 @@ import Testing
     ]
 
     private func release(_ migrations: [String], _ sql: String, _ lines: String = "") throws -> QueryGeneration {
-        let result: QueryGeneration = QueryGeneration(
+        let result = QueryGeneration(
             migrations: ([Self.schema] + migrations).enumerated().map { SourceFile(path: "\($0 + 1)_m.sql", text: $1) },
             queries: [SampleSchema.file(sql)],
             configuration: SourceFile(path: "queries.conf", text: "defaults: 5\n" + lines))
@@ -215,7 +215,7 @@ import Testing
 
     /// Returns the statement's rows or error, the number of members, and whether it undoes the new release's write.
     private func outcome(of change: Change, migrating: Bool) throws -> [String] {
-        let database: Database = Database()
+        let database = Database()
         try database.replay(Self.schema + Self.rows + (migrating ? change.migration : ""))
         try database.run("PRAGMA foreign_keys = ON")
         try? database.run(change.write)
@@ -233,7 +233,7 @@ import Testing
     func findingAppearsExactlyIfSQLiteShowsHarm(_ change: Change) throws {
         let outcomes: [[String]] = try [false, true].map { try self.outcome(of: change, migrating: $0) }
         #expect((outcomes[0] == outcomes[1]) == (change.finding == nil), "\(outcomes)")
-        let check: ReleaseCheck = try ReleaseCheck(
+        let check = try ReleaseCheck(
             self.release([change.migration], "SELECT 1"),
             against: self.release([], change.statement, "enum: customer.state State"))
         let expected: [String] = (change.finding ?? "").split(separator: ", ").map { "2_m \($0)" }
@@ -249,11 +249,11 @@ import Testing
         ("ALTER TABLE member ADD note TEXT", []),
     ])
     func viewThatReadsNoColumnIsChecked(migration: String, keys: [String]) throws {
-        let views: String = """
+        let views = """
             CREATE VIEW pairs AS SELECT count(*) AS n FROM customer NATURAL JOIN member;
             CREATE VIEW report AS SELECT * FROM pairs;
             """
-        let check: ReleaseCheck = try ReleaseCheck(
+        let check = try ReleaseCheck(
             self.release([views, migration], "SELECT 1"), against: self.release([views], "SELECT n FROM report"))
         #expect(check.keys == keys)
     }
@@ -344,8 +344,8 @@ import Testing
         let migrations: [String] = [
             "", "CREATE UNIQUE INDEX i ON customer (city)", "CREATE UNIQUE INDEX j ON customer (state)",
         ]
-        let lines: String = "accept: 3_m unique Customer (city) # checked\naccept: 2_m unique customer(state)"
-        let check: ReleaseCheck = try ReleaseCheck(
+        let lines = "accept: 3_m unique Customer (city) # checked\naccept: 2_m unique customer(state)"
+        let check = try ReleaseCheck(
             self.release(migrations, Self.insert, lines), against: self.release([], Self.insert))
         #expect(
             check.log.list.map { "\($0.path):\($0.line) \($0.severity)" } == [
@@ -503,7 +503,7 @@ import Testing
     @Test func settingsAloneCanHarm() throws {
         let old: QueryGeneration = try self.release(
             [], "SELECT fold(name), fax FROM customer", "function: fold(TEXT) TEXT\ncolumn: customer.fax Date")
-        let check: ReleaseCheck = try ReleaseCheck(
+        let check = try ReleaseCheck(
             self.release([], Self.select, "column: customer.fax Date iso8601"), against: old)
         #expect(check.keys == ["queries.conf fails run", "queries.conf type customer.fax"])
     }
@@ -511,7 +511,7 @@ import Testing
     /// These are the steps of docs/deploys.md.
     @Test func recipeRenamesAColumnWithoutFindings() throws {
         let migrations: [String] = ["ALTER TABLE customer ADD phone TEXT", "ALTER TABLE customer DROP fax"]
-        let both: String = "UPDATE customer SET fax = :x, phone = :x RETURNING *"
+        let both = "UPDATE customer SET fax = :x, phone = :x RETURNING *"
         let releases: [QueryGeneration] = try [
             self.release([], both.replacing(", phone = :x", with: "")), self.release([migrations[0]], both),
             self.release([migrations[0]], both, "ignored: customer.fax"),

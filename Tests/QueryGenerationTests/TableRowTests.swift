@@ -5,7 +5,7 @@ import Testing
 
 /// With `defaults: 4`, the statements that return a whole table share its struct.
 @Suite(.exclusive) struct TableRowTests {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE task (id INTEGER PRIMARY KEY, name TEXT NOT NULL, due DATE);
         CREATE TABLE old_task (id INTEGER PRIMARY KEY, name TEXT NOT NULL, due DATE);
         CREATE TABLE data (key TEXT PRIMARY KEY, task INTEGER);

@@ -5,7 +5,7 @@ import Testing
 
 /// The values that a statement stores or compares fit their columns.
 @Suite(.exclusive) struct ValueCheckTests {
-    private static let schema: String = """
+    private static let schema = """
         CREATE TABLE t (
             id INTEGER PRIMARY KEY, n INTEGER NOT NULL, rate REAL, day DATE, plain DATETIME, iso TEXT,
             ms INTEGER UNIQUE, s INTEGER, price INTEGER, old INTEGER,
@@ -13,7 +13,7 @@ import Testing
         CREATE TABLE d (up DATE UNIQUE, down DATE, UNIQUE (down DESC));
         CREATE TABLE k (at DATETIME NOT NULL PRIMARY KEY, level INTEGER CHECK (level IN (-1, 2)))
         """
-    private static let settings: String = """
+    private static let settings = """
         type: DATE DqliteDay
         column: t.iso Date iso8601
         column: t.ms Date unix-milliseconds

@@ -6,8 +6,8 @@ import Testing
 /// Runs functions that return the structs of tables, and amounts of money.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct TableRecordTests {
-    private static let ada: Invoice = Invoice(id: 1, name: "Ada", email: "a@example.org", paid: .zero)
-    private static let bob: Invoice = Invoice(id: 2, name: "Bob", email: "b@example.org", paid: .zero)
+    private static let ada = Invoice(id: 1, name: "Ada", email: "a@example.org", paid: .zero)
+    private static let bob = Invoice(id: 2, name: "Bob", email: "b@example.org", paid: .zero)
 
     private func withInvoices(_ body: (DqliteClient) async throws -> Void) async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: Migrations.all) { _, database in
@@ -59,7 +59,7 @@ struct TableRecordTests {
                 let error: DqliteError? = await #expect(throws: DqliteError.self) { try await invoices(columns) }
                 #expect(error?.localizedDescription.contains("\"email\" is out of place") == true)
             }
-            var batch: DqliteBatch = DqliteBatch()
+            var batch = DqliteBatch()
             let key: DqliteBatchStatement<[Invoice]> = batch.reversedInvoices()
             #expect(try await database.execute(batch)[key] == [Self.ada, Self.bob])
             #expect(try await database.reversedInvoices().collect() == [Self.ada, Self.bob])

@@ -17,7 +17,7 @@ final class Sources: Sendable {
     /// Whether the value can belong to the row of NULLs that an outer join adds.
     let canBeMissing: Bool
 
-    static let missing: Sources = Sources([], canBeMissing: true)
+    static let missing = Sources([], canBeMissing: true)
 
     init(_ all: Set<Source>, canBeMissing: Bool = false) { (self.all, self.canBeMissing) = (all, canBeMissing) }
 
@@ -46,7 +46,7 @@ final class DataFlow {
 
     let program: [Instruction]
     /// The position of the instruction that the interpreter is running.
-    var position: Int = 0
+    var position = 0
     /// The operands of each calculation in the order of the SQL, and the value of each check for NOT NULL.
     var operands: [Int: [Value]] = [:]
     /// The values that each column receives.

@@ -36,7 +36,7 @@ struct Instruction {
     /// Older versions of SQLite have a 64-bit constant in P4. Version 3.54 has its two halves in P1 and P3 instead.
     private mutating func moveNumberToP4() {
         guard self.opcode == .real || self.opcode == .int64, self.p4.isEmpty else { return }
-        let bits: UInt64 = UInt64(truncatingIfNeeded: self.p3) << 32 | UInt64(UInt32(truncatingIfNeeded: self.p1))
+        let bits = UInt64(truncatingIfNeeded: self.p3) << 32 | UInt64(UInt32(truncatingIfNeeded: self.p1))
         self.p4 = self.opcode == .real ? "\(Double(bitPattern: bits))" : "\(Int64(bitPattern: bits))"
         (self.p1, self.p3) = (0, 0)
     }

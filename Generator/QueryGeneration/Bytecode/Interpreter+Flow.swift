@@ -2,7 +2,7 @@
 extension Interpreter {
     /// Runs the program instead of ``run()``. Returns `nil` if the analysis does not support it.
     func trace() -> DataFlow? {
-        let flow: DataFlow = DataFlow(self.program)
+        let flow = DataFlow(self.program)
         self.flow = flow
         // Each new source of a value makes its loop run again.
         self.remainingSteps *= 4
@@ -46,7 +46,7 @@ extension Interpreter {
 
     func traceStore(_ field: Relation.Field, in column: Origin) {
         guard let flow = self.flow, let column = column.column else { return }
-        let value: Value = Value(classes: field.classes, sources: self.sources(of: field))
+        let value = Value(classes: field.classes, sources: self.sources(of: field))
         flow.stores[column] = flow.stores[column]?.joined(with: value, in: self.schema) ?? value
     }
 

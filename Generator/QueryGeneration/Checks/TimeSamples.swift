@@ -36,7 +36,7 @@ final class TimeSamples {
         }
     }
 
-    private static let now: String = "'2027-01-15 08:00:00.25'"
+    private static let now = "'2027-01-15 08:00:00.25'"
     private static let literals: [StoredForm: String] = [
         .standard: now, .milliseconds: "'2027-01-15 08:00:00.250'", .offset: "'2027-01-15 08:00:00.25+00:00'",
         .iso8601: "'2027-01-15T08:00:00Z'", .iso8601Milliseconds: "'2027-01-15T08:00:00.250Z'", .day: "'2027-01-15'",

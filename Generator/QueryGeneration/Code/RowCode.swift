@@ -7,7 +7,7 @@ struct RowCode {
     private let name: String
     /// The statement or the table, for the documentation.
     private let subject: String
-    private var isTable: Bool = false
+    private var isTable = false
     private let settings: Configuration
     private var columns: [QueryFunction.Column]
     /// The types of the application that the struct is generic over.
@@ -49,7 +49,7 @@ struct RowCode {
             var type = columns[index].table ?? columns[index].type
             type.isOptional = false
             if !self.arguments.contains(type) { self.arguments.append(type) }
-            let parameter: String = "Value\(self.arguments.prefix { $0 != type }.count + 1)"
+            let parameter = "Value\(self.arguments.prefix { $0 != type }.count + 1)"
             if columns[index].table == nil { self.columns[index].type.name = parameter }
             for other in columns.indices where columns[other].group == columns[index].group {
                 self.columns[other].table?.name = parameter

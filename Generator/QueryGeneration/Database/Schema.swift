@@ -24,7 +24,7 @@ struct Schema {
         /// The values of the column's enum as a list in SQL, or `nil` if it can have any value.
         var enumValues: String?
         /// Whether a line `ignored:` takes the column out of `*` and of the expected schema.
-        var isIgnored: Bool = false
+        var isIgnored = false
     }
 
     struct Index {
@@ -35,7 +35,7 @@ struct Schema {
         /// Whether the index was created by CREATE INDEX, not by a constraint.
         var isExplicit: Bool
         /// Whether the index needs an ignored column.
-        var isIgnored: Bool = false
+        var isIgnored = false
     }
 
     struct Table {
@@ -64,7 +64,7 @@ struct Schema {
     /// The functions that the settings declare.
     var functions: [DeclaredFunction] = []
     /// Whether a setting gives some column cents.
-    var hasCents: Bool = false
+    var hasCents = false
     let types: TypeMap
 
     /// Reads the schema of a database.

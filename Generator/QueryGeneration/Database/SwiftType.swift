@@ -11,7 +11,7 @@ struct SwiftType: Hashable, Sendable {
     static let value = SwiftType(name: "DqliteValue", classes: .any.notNull)
     static let bool = SwiftType(name: "Bool", classes: .integer)
     static let string = SwiftType(name: "String", classes: .text)
-    static let money: SwiftType = SwiftType(name: "DqliteMoney", classes: .integer)
+    static let money = SwiftType(name: "DqliteMoney", classes: .integer)
 
     var isCents: Bool { ValueType(self, isOptional: false).isCents }
 

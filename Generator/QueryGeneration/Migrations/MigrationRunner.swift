@@ -7,7 +7,7 @@ struct MigrationRunner {
     private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
     private var defaults = ColumnDefaults()
     var limits = MigrationLimits()
-    var losses: RebuildLosses = RebuildLosses()
+    var losses = RebuildLosses()
     private var strings = QuotedStrings()
     /// The lines `accept:`.
     var accepted: [SourceFile.Word] = []

@@ -91,7 +91,7 @@ extension Database {
             _ = try self.prepare(sql)
             return nil
         } catch {
-            let start: String = "no such column: "
+            let start = "no such column: "
             guard error.message.hasPrefix(start) else { return nil }
             let name: Substring = error.message.dropFirst(start.count)
             // Newer versions put such a name in quotes, and add advice.

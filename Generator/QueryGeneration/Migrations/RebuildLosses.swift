@@ -79,17 +79,17 @@ struct RebuildLosses {
     /// Returns `true` if the table still exists, and has neither the object nor another key on the same columns.
     private static func isMissing(_ object: Object, _ database: Database) -> Bool {
         let (table, name): (String, String) = (Schema.quoted(object.table), Schema.quoted(object.name))
-        let ofTable: String = "SELECT 1 FROM sqlite_schema WHERE tbl_name = \(table) COLLATE NOCASE"
-        let isOther: String = "name ISNULL OR name COLLATE NOCASE NOT IN (\(object.columns))"
-        let hasKey: String = """
+        let ofTable = "SELECT 1 FROM sqlite_schema WHERE tbl_name = \(table) COLLATE NOCASE"
+        let isOther = "name ISNULL OR name COLLATE NOCASE NOT IN (\(object.columns))"
+        let hasKey = """
             EXISTS (SELECT 1 FROM pragma_index_list(\(table)) AS list
                 WHERE "unique" AND (list.name = \(name) COLLATE NOCASE
                 OR NOT partial AND NOT EXISTS (SELECT 1 FROM pragma_index_info(list.name) WHERE \(isOther))))
             OR (SELECT max(\(isOther)) FROM pragma_table_info(\(table)) WHERE pk) IS 0
             """
-        let hasTrigger: String = "EXISTS (\(ofTable) AND type = 'trigger' AND name = \(name) COLLATE NOCASE)"
+        let hasTrigger = "EXISTS (\(ofTable) AND type = 'trigger' AND name = \(name) COLLATE NOCASE)"
         // Only its columns identify a constraint, and a migration can rename or remove them.
-        let hasColumns: String = """
+        let hasColumns = """
             (SELECT sum(NOT (\(isOther))) FROM pragma_table_xinfo(\(table)))
                 = json_array_length(json_array(\(object.columns)))
             """

@@ -15,7 +15,7 @@ struct ColumnExpansion {
     let sql: SQLText
     let schema: Schema
     let database: Database
-    var omitsIgnored: Bool = false
+    var omitsIgnored = false
 
     /// Keywords that end the list of result columns.
     static let endsOfItems: [StaticString] = ["FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT"]

@@ -49,7 +49,7 @@ struct QueryAnalyzer {
             diagnostics.warning(query.sql.file, mistake.offset, mistake.message)
         }
         for warning in forms.warnings { diagnostics.warning(query.sql.file, warning.offset, warning.message) }
-        let traced: TracedStatement = try TracedStatement(function, of: query, in: plain)
+        let traced = try TracedStatement(function, of: query, in: plain)
         try self.checkValues(of: traced, &function, checksForms: constant == nil, &diagnostics)
         // Only the client can keep the results of such a function, because it sees how the program's types are stored.
         func decide(_ function: inout QueryFunction, _ forms: ParameterForms) {
@@ -93,7 +93,7 @@ struct QueryAnalyzer {
         of statement: TracedStatement, _ function: inout QueryFunction, checksForms: Bool,
         _ diagnostics: inout Diagnostics
     ) throws(Mistake) {
-        let checks: ValueChecks = ValueChecks(statement: statement, scratch: self.warnings.scratch)
+        let checks = ValueChecks(statement: statement, scratch: self.warnings.scratch)
         var findings: [(mistake: Mistake, isError: Bool)] = []
         for kind in ValueChecks.Kind.allCases
         where !statement.query.accepted.contains(kind) && (checksForms || kind != .form) {

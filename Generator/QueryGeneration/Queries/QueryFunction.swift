@@ -18,9 +18,9 @@ struct QueryFunction: Sendable {
         var kind: Kind
         /// The place among the parameters of the function.
         var position: Int
-        var isAnnotated: Bool = false
+        var isAnnotated = false
         /// Whether the type is that of a column which the parameter is compared with or stored in.
-        var hasColumn: Bool = false
+        var hasColumn = false
 
         init(name: String, _ type: SwiftType, isOptional: Bool, kind: Kind, position: Int) {
             self.name = name
@@ -38,14 +38,14 @@ struct QueryFunction: Sendable {
         /// The type of that property if it is the struct of a table, or `nil` if it needs a struct of its own.
         var table: ValueType?
         /// The name without the number of a duplicate, or an empty string if the SQL gives the column no name.
-        var key: String = ""
+        var key = ""
         /// The name that SQLite reports.
-        var sqlName: String = ""
-        var isAnnotated: Bool = false
+        var sqlName = ""
+        var isAnnotated = false
         /// Whether a `!` or a `?` overrides the analysis.
-        var choosesNull: Bool = false
+        var choosesNull = false
         /// Whether SQLite reports a declared type, which an expression does not have.
-        var hasDeclaredType: Bool = false
+        var hasDeclaredType = false
     }
 
     /// A part of the statement's text, with the indexes of the parameters to bind for it.

@@ -19,7 +19,7 @@ struct StarColumns {
 
     /// Whether `a.*` has the merged columns of a RIGHT join, like `*`. It has in SQLite 3.45, but not in 3.54.
     private static let mergesQualifiedStar: Bool = {
-        var merges: Bool = true
+        var merges = true
         try? Database().rows("SELECT a.* FROM (SELECT 1 AS x) a RIGHT JOIN (SELECT 2 AS x) USING (x)") {
             merges = !$0.isNull(0)
         }

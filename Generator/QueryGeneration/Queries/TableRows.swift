@@ -163,8 +163,8 @@ struct TableRows {
         let columns: [Schema.Column] = self.analyzer.schema.visibleColumns(of: table)
         guard columns.count == count else { return nil }
         if let known = self.rows[table.name] { return known }
-        var ignored: Diagnostics = Diagnostics()
-        var query: Query = Query(
+        var ignored = Diagnostics()
+        var query = Query(
             name: "all", nameOffset: 0, command: .many, commandName: ":many", commandOffset: 0, allowsScan: true,
             sql: SQLText("SELECT * FROM " + table.name.enclosed(in: "\"")))
         var result: (function: QueryFunction, flow: DataFlow)? = try? self.analyzer.analyze(query, &ignored)

@@ -9,7 +9,7 @@ struct Access {
     /// The column that is read or updated, the function that is called, or an empty string.
     var name: String
     /// The innermost trigger, view, or common table, or an empty string.
-    var context: String = ""
+    var context = ""
 }
 
 extension Database {

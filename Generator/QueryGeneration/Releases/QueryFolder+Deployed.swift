@@ -10,7 +10,7 @@ extension QueryFolder {
     /// Writes the revision `$2` of the folder `$1` to `$3/folder`, with all SQL files to which its links can lead. An
     /// index of its own leaves the repository unchanged. `git archive` would omit files with `export-ignore`.
     /// In a hook, GIT_DIR would make the folder the top of the working tree.
-    private static let checkout: String = """
+    private static let checkout = """
         set -e
         unset CDPATH
         [ -n "$GIT_WORK_TREE" ] || unset GIT_DIR
@@ -31,7 +31,7 @@ extension QueryFolder {
     /// - Returns: `true` if all findings are accepted.
     package func check(_ release: QueryGeneration, against name: String) throws(FileError) -> Bool {
         let deployed: QueryGeneration = try self.deployed(name)
-        let check: ReleaseCheck = ReleaseCheck(release, against: deployed)
+        let check = ReleaseCheck(release, against: deployed)
         for diagnostic in check.log.list { ErrorOutput.report(diagnostic) }
         ErrorOutput.report(
             "note: checked \(deployed.statements.count) statements and \(deployed.migrations.count) migrations "
@@ -43,14 +43,14 @@ extension QueryFolder {
     func deployed(_ name: String) throws(FileError) -> QueryGeneration {
         if FolderListing.isFolder(name) { return try QueryFolder(name).generate(as: name) }
         let parent: String = getenv("TMPDIR").flatMap { $0[0] == 0 ? nil : String(cString: $0) } ?? "/tmp"
-        let copy: String = "\(parent)/dqlite-deployed-\(UInt64.random(in: 0 ... .max))"
+        let copy = "\(parent)/dqlite-deployed-\(UInt64.random(in: 0 ... .max))"
         guard mkdir(copy, 0o700) == 0 else { throw FileError("create", copy) }
         defer { _ = Self.run(["rm", "-rf", "--", copy]) }
         guard Self.run(["sh", "-c", Self.checkout, "sh", self.path, name, copy]) else {
             throw FileError(
                 "\(name) is neither a folder nor a revision that Git can read; in a shallow clone, fetch it")
         }
-        var folder: QueryFolder = QueryFolder(copy + "/folder")
+        var folder = QueryFolder(copy + "/folder")
         folder.workingFolder = self.path
         return try folder.generate(as: "\(name):\(self.path)")
     }

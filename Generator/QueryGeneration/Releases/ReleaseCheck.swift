@@ -5,7 +5,7 @@ struct ReleaseCheck {
     private let release: QueryGeneration
     private let deployed: QueryGeneration
     private let settings: Configuration
-    private(set) var log: Diagnostics = Diagnostics()
+    private(set) var log = Diagnostics()
     /// The text after `accept:` for each finding.
     private(set) var keys: [String] = []
     /// The findings so far, which later migrations would repeat.
@@ -15,7 +15,7 @@ struct ReleaseCheck {
 
     /// Neither release may have errors.
     init(_ release: QueryGeneration, against deployed: QueryGeneration) {
-        var ignored: Diagnostics = Diagnostics()
+        var ignored = Diagnostics()
         let file: SourceFile = release.configuration ?? SourceFile(path: "queries.conf", bytes: [])
         (self.release, self.deployed, self.place) = (release, deployed, ("queries.conf", file))
         self.settings = Configuration(release.configuration, &ignored)
@@ -32,7 +32,7 @@ struct ReleaseCheck {
 
     private mutating func run(_ oldSettings: Configuration) throws(SQLError) {
         var database: Database = try Self.applying(self.deployed.migrations, to: Database(), oldSettings)
-        let old: SchemaVersion = try SchemaVersion(database, oldSettings)
+        let old = try SchemaVersion(database, oldSettings)
         // No migration can harm a statement that already fails, as with a broken foreign key.
         let statements: [DeployedStatement] = self.deployed.statements.compactMap {
             try? DeployedStatement($0, in: old)
@@ -131,7 +131,7 @@ struct ReleaseCheck {
 
     /// Compares checksums as `MigrationPlan` does, which also accepts a file that was converted to UTF-8.
     private static func isUnchanged(_ old: Migration, _ new: Migration) -> Bool {
-        let unconverted: String = String(
+        let unconverted = String(
             String.UnicodeScalarView(new.sql.unicodeScalars.map { $0.isASCII ? $0 : "\u{fffd}" }))
         return [new.checksum ?? MigrationScript.checksum(new.sql), MigrationScript.checksum(unconverted)]
             .contains(old.checksum ?? MigrationScript.checksum(old.sql))

@@ -89,7 +89,7 @@ struct SchemaVersion {
             keys.append(Key(name: "\(table.name)(\(name))", collations: [name.lowercased(): "binary"]))
         }
         for index in table.indexes where index.isUnique {
-            var key: Key = Key(name: "\(table.name)(\(index.columns.compactMap { $0 }.joined(separator: ",")))")
+            var key = Key(name: "\(table.name)(\(index.columns.compactMap { $0 }.joined(separator: ",")))")
             try self.database.rows("SELECT name, coll FROM pragma_index_xinfo(\(Schema.quoted(index.name))) WHERE key")
             {
                 if !$0.isNull(0) { key.collations[$0.text(0).lowercased()] = $0.text(1).lowercased() }

@@ -23,7 +23,7 @@ final class ConnectionHandler: ChannelInboundHandler {
     private var isFlushScheduled = false
     private var timer: Scheduled<Void>?
     private var timerDeadline: NIODeadline?
-    let arrivals: Arrivals = Arrivals()
+    let arrivals = Arrivals()
     /// Learns the commit index of each response before the waiting task gets the response.
     var floor: ReadFloor?
 

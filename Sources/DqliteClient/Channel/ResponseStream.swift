@@ -24,7 +24,7 @@ final class ResponseStream: Sendable {
         /// Whether more than the window may be unread.
         var isBuffering = false
         /// Whether the request continues although the program no longer reads the result.
-        var runsToEnd: Bool = false
+        var runsToEnd = false
         var spoolProblem: String?
         var onOver: (@Sendable (DqliteError?) -> Void)?
     }

@@ -10,7 +10,7 @@ struct Attempts: Sendable {
     /// The error of the previous attempt if the node was busy.
     var wasBusy: DqliteError?
     /// Whether the node has rolled back the transaction of the previous attempt.
-    var wasRolledBack: Bool = false
+    var wasRolledBack = false
     /// The last attempt that has asked for a ``LockTurn``.
     var turn: TurnTransaction?
 

@@ -61,7 +61,7 @@ final class CallLimits: Sendable {
     /// The number of further sessions, and that of further requests, for databases that have none and nested calls.
     private static let reserve = 64
     /// The number of sessions if each has a socket. With those of other calls, this is what a node allows by default.
-    private static let maximumSockets: Int = 768
+    private static let maximumSockets = 768
     /// The number of sessions with a node in the same process.
     private static let maximumLocalSessions = 16_384
 

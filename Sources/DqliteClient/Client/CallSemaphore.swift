@@ -22,13 +22,13 @@ final class CallSemaphore: Sendable {
     }
 
     private struct Usage {
-        var permits: Int = 0
+        var permits = 0
         /// The number of shares that have a permit.
-        var shares: Int = 0
+        var shares = 0
     }
 
     private struct State {
-        var taken: Usage = Usage()
+        var taken = Usage()
         var waiting = CircularBuffer<Waiter>()
         var backlog: Backlog
         /// When the timer that all waiting calls share fires, or `nil` if it is not running.
@@ -37,9 +37,9 @@ final class CallSemaphore: Sendable {
     }
 
     /// The number of further permits for calls within closures: two for each level, up to the eighth.
-    static let nestedPermits: Int = 16
+    static let nestedPermits = 16
     /// The number of levels of closures around the current task that hold permits.
-    @TaskLocal private static var depth: Int = 0
+    @TaskLocal private static var depth = 0
 
     /// Runs a closure of the program that holds a permit. Its own calls can have permits that calls of lower levels
     /// cannot take, because they would otherwise wait for their own callers (rule 71).

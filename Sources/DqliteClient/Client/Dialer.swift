@@ -11,7 +11,7 @@ package typealias LocalDial = @Sendable (DqliteAddress, ConnectionLimits, any Ev
 /// Connects to nodes.
 struct Dialer: Sendable {
     private var configured: DqliteConnectionConfiguration
-    let roundTrip: RoundTrip = RoundTrip()
+    let roundTrip = RoundTrip()
     let maximumIdleConnections: Int
     let eventLoopGroup: any EventLoopGroup
     /// The event loop of the client's timers, and of its sockets with the protobuf encoding.

@@ -2,8 +2,8 @@
 ///
 /// Nodes up to 0.6.0 reject its mode. They accept `mode=rw`, but that can create a deleted database again.
 enum ExistingDatabaseURI {
-    private static let prefix: String = "file:"
-    private static let suffix: String = "?mode=existing"
+    private static let prefix = "file:"
+    private static let suffix = "?mode=existing"
     private static let escapes: [(plain: String, escaped: String)] = [("%", "%25"), ("?", "%3F"), ("#", "%23")]
 
     static func uri(of name: String) -> String {
@@ -14,7 +14,7 @@ enum ExistingDatabaseURI {
     /// Returns the name in such a URI, and any other text unchanged.
     static func name(in uri: String) -> String {
         guard uri.hasPrefix(self.prefix), uri.hasSuffix(self.suffix) else { return uri }
-        let path: String = String(uri.dropFirst(self.prefix.count).dropLast(self.suffix.count))
+        let path = String(uri.dropFirst(self.prefix.count).dropLast(self.suffix.count))
         return self.escapes.reversed().reduce(path) { $0.replacing($1.escaped, with: $1.plain) }
     }
 }

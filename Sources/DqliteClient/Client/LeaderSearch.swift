@@ -40,7 +40,7 @@ struct LeaderSearch<Link: Sendable>: Sendable {
     private struct Probe {
         var state: State
         var backoff: Backoff
-        var timeouts: Int = 0
+        var timeouts = 0
     }
 
     /// The largest number of addresses that the search uses. Without a limit, nodes could add any number of invalid

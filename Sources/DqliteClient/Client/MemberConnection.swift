@@ -15,7 +15,7 @@ final class MemberConnection: Sendable {
         var users = 0
         var isRetired = false
         /// Whether the client has closed the first connection only because of its state.
-        var hasDiscardedFirst: Bool = false
+        var hasDiscardedFirst = false
         /// The idle sessions, with the oldest one first.
         var idle: [DqliteConnection] = []
         /// All open connections, whether idle or in use.

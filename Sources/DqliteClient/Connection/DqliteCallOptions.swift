@@ -131,7 +131,7 @@ struct CallContext: Hashable, Sendable {
     /// The kind of a transaction. It travels here, because a program's own ``DqliteQueryable`` forwards the options.
     var kind: TransactionKind = .write
     /// Whether the call is a write of a ``WorkerRun``.
-    var isWork: Bool = false
+    var isWork = false
     /// Whether the call already has a span and counts in the metrics.
     var isMeasured = false
 }

@@ -123,7 +123,7 @@ public final class DqlitePreparedStatement: Sendable {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         do throws(DqliteError) {
             try self.connection.checkOpen()
-            let query: DqliteQuery = DqliteQuery(unsafeSQL: self.sql, isReadOnly: true)
+            let query = DqliteQuery(unsafeSQL: self.sql, isReadOnly: true)
             let transaction: DqliteTransaction? = self.transaction ?? self.connection.transaction
             _ = try await self.connection.run(nil, query, in: transaction, as: .cleanup, .defaults, file, line) {
                 requester async throws(DqliteError) in
@@ -181,7 +181,7 @@ extension DqliteConnection {
     fileprivate func prepare(
         _ sql: String, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqlitePreparedStatement {
-        let query: DqliteQuery = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
+        let query = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
         let response = try await self.run(nil, query, in: transaction ?? self.transaction, options, file, line) {
             requester async throws(DqliteError) -> StatementResponse in
             try self.checkOpen()

@@ -74,7 +74,7 @@ extension DqliteError {
 
     /// The error of a statement that a held snapshot cannot run. A read-only transaction has the same one for a write.
     static var onlyQueries: DqliteError {
-        let message: String = "attempt to write a readonly database"
+        let message = "attempt to write a readonly database"
         return DqliteError(
             .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.readOnly, message: message))
     }

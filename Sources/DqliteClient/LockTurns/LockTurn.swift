@@ -21,16 +21,16 @@ final class LockTurn: @unchecked Sendable {
     private var current: TurnTransaction?
     private var copy: (any PrivateCopy)?
     private var timer: Scheduled<Void>?
-    private var isOver: Bool = false
+    private var isOver = false
     /// One for each statement on the copy. Without a turn, the first one of a transaction travels with its BEGIN.
-    private var savedTrips: Int = 0
+    private var savedTrips = 0
     private var cost: TimeAmount
     /// Since when the turn has waited for the copy, or `nil` if it does not.
     private var busySince: NIODeadline?
 
     /// Begins the turn that the leader has granted to a transaction.
     static func begin(_ response: TurnResponse, of first: TurnTransaction, _ state: inout LockTurns.State) {
-        let turn: LockTurn = LockTurn(response, of: first, &state)
+        let turn = LockTurn(response, of: first, &state)
         turn.timer = turn.eventLoop.scheduleTask(in: Self.timeLimit) { turn.turns.change { turn.end(&$0) } }
         state.afterwards { turn.openCopy(of: first.database) }
     }

@@ -9,17 +9,17 @@ package final class LockTurns: Sendable {
     /// The number of transactions by the way in which they have ended their part of a turn.
     package struct Counts: Sendable {
         /// They have run on the copy up to their COMMIT or ROLLBACK.
-        package var replayed: Int = 0
+        package var replayed = 0
         /// They have continued on the leader.
-        package var moved: Int = 0
+        package var moved = 0
     }
 
     struct State {
         /// The transactions that wait for the lock and belong to no turn, by their tickets.
         var waiting: [UInt64: TurnTransaction] = [:]
-        var balance: TurnBalance = TurnBalance()
-        var counts: Counts = Counts()
-        var ignoresBalance: Bool = false
+        var balance = TurnBalance()
+        var counts = Counts()
+        var ignoresBalance = false
         /// The work that has to be done without the lock, in order.
         fileprivate var effects: [@Sendable () -> Void] = []
 
@@ -53,7 +53,7 @@ package final class LockTurns: Sendable {
             self.state.withLock({ $0.admitsToTurn(now: now) })
         else { return }
         self.replica.expectTurn(on: session.link.eventLoop)
-        let transaction: TurnTransaction = TurnTransaction(on: session, in: self)
+        let transaction = TurnTransaction(on: session, in: self)
         session.turn.withLock { $0 = transaction }
         attempts.turn = transaction
     }

@@ -6,7 +6,7 @@ import NIOCore
 /// decision only costs time.
 struct TurnBalance {
     /// The number of turns that are judged together.
-    private static let sample: Int = 8
+    private static let sample = 8
     /// After turns have lost time, they pause for so many times as long, within these limits.
     private static let pauseFactor: Int64 = 50
     private static let pauses: ClosedRange<TimeAmount> = .seconds(1)...(.seconds(30))
@@ -15,7 +15,7 @@ struct TurnBalance {
     private static let pauseBudget: TimeAmount = .milliseconds(300)
 
     private var roundTrip: TimeAmount?
-    private var turns: Int = 0
+    private var turns = 0
     private var savedTrips: Int64 = 0
     private var cost: TimeAmount = .zero
     private var pauseEnd: NIODeadline = .distantPast

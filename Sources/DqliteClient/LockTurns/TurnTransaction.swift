@@ -30,8 +30,8 @@ final class TurnTransaction: @unchecked Sendable {
     /// closures that have seen its changes would run again.
     static let shortestTimeout: TimeAmount = .milliseconds(500)
     /// The limits of a ReplayRequest.
-    private static let maximumStatements: Int = 1000
-    private static let maximumSize: Int = 1 << 20
+    private static let maximumStatements = 1000
+    private static let maximumSize = 1 << 20
 
     let turns: LockTurns
     let link: ConnectionLink
@@ -41,14 +41,14 @@ final class TurnTransaction: @unchecked Sendable {
     private var phase: Phase = .new
     /// The reply to BEGIN, until it has its response.
     private var beginning: Reply?
-    private var hasLock: Bool = false
+    private var hasLock = false
     /// The requests without a response that the leader does not have. The first one may be running on the copy.
     private var calls: CircularBuffer<Call> = CircularBuffer()
-    private var isRunning: Bool = false
+    private var isRunning = false
     private var statements: [ReplayedStatement] = []
-    private var size: Int = 0
+    private var size = 0
     /// Whether the closure has seen results that the leader has not confirmed.
-    private var isUnconfirmed: Bool = false
+    private var isUnconfirmed = false
     /// Whether the closure has seen any result of the copy.
     private(set) var hasUsedCopy = false
 
@@ -60,7 +60,7 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
-        let call: Call = Call(request: request, reply: reply)
+        let call = Call(request: request, reply: reply)
         self.turns.change { state in
             switch self.phase {
             case .new where request.closedSession == 0: return self.requestTurn(call, &state)
@@ -209,7 +209,7 @@ final class TurnTransaction: @unchecked Sendable {
     /// the replay has succeeded.
     func move(_ state: inout LockTurns.State) {
         if case .onLeader = self.phase { return }
-        let replay: ReplayRequest = ReplayRequest(sql: "", statements: exchange(&self.statements, with: []))
+        let replay = ReplayRequest(sql: "", statements: exchange(&self.statements, with: []))
         self.requester.post(replay) { result in
             if case .success = result { self.turns.change { _ in self.isUnconfirmed = false } }
         }

@@ -50,7 +50,7 @@ extension DqliteClient {
     package func migrate(_ migrations: DqliteMigrations, within timeout: Duration?) async throws(DqliteError) {
         let database: String = self.configuration.database
         do throws(DqliteError) {
-            let waiting: DqliteCallOptions = DqliteCallOptions(timeout: timeout ?? .seconds(600))
+            let waiting = DqliteCallOptions(timeout: timeout ?? .seconds(600))
             var attempts = try self.begin(waiting)
             let end: NIODeadline = timeout == nil ? self.now + .hours(365 * 24) : attempts.deadline
             var plan = try MigrationPlan(migrations)
@@ -159,7 +159,7 @@ extension DqliteClient {
     /// Returns the error of a migration that takes too long, or `nil` if it has failed for another reason. Each further
     /// attempt would block all writes just as long.
     private func excess(of name: String, _ error: DqliteError, end: NIODeadline) -> DqliteError? {
-        let problem: String = "migration \(name) takes too long; split it, or raise "
+        let problem = "migration \(name) takes too long; split it, or raise "
         if error.isTooLong {
             return DqliteError(
                 .invalidMigration, outcome: error.outcome,
@@ -212,7 +212,7 @@ extension DqliteClient {
                     + "because each migration already runs in a transaction")
         }
         do throws(DqliteError) {
-            let keys: ForeignKeyCheck = try await ForeignKeyCheck(in: transaction) { self.options(until: deadline) }
+            let keys = try await ForeignKeyCheck(in: transaction) { self.options(until: deadline) }
             for batch in MigrationBatches.split(migration.sql) {
                 try await transaction.execute(DqliteQuery(unsafeSQL: batch), options: self.options(until: deadline))
             }

@@ -70,7 +70,7 @@ struct ForeignKeyCheck {
         let rows: DqliteRowSequence = try await self.transaction.query(query, options: self.options())
         guard let (rowID, parent) = try await rows.decode((Int64?, String).self).collect().first else { return }
         let row: String = rowID.map { "row \($0)" } ?? "a row"
-        let problem: String = "of \(table) would refer to a missing row of \(parent)"
+        let problem = "of \(table) would refer to a missing row of \(parent)"
         throw DqliteError(.invalidMigration, reason: "a row \(problem)", message: "\(row) \(problem)")
     }
 }

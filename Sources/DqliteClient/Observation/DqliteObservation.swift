@@ -34,7 +34,7 @@ public struct DqliteObservation<Element>: AsyncSequence, Sendable {
     let body: @Sendable (DqliteSnapshot) async throws -> Element
     /// Whether each run makes the same queries, so that the node can repeat them instead. A program's closure may use
     /// the time or any other state (rule 53).
-    package var hasFixedQueries: Bool = false
+    package var hasFixedQueries = false
     /// Runs before the first result.
     package var prepare: @Sendable () async throws -> Void = {}
     /// The time after which the query runs again without a commit, or `nil` if it waits for one.

@@ -4,7 +4,7 @@ extension DqliteClient {
     func readAnyNode<Value>(
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        var hasRun: Bool = false
+        var hasRun = false
         return try await self.nearFirst(.session, self.readConsistency ?? .local, options, file, line) {
             (lease, freshness, _) async throws(DqliteError) -> Result<Value, any Error>? in
             let end = try await lease.connection.readSnapshot(freshness, options, file, line, body)
@@ -31,7 +31,7 @@ extension DqliteConnection {
     ) async throws(DqliteError) -> Result<Value, any Error>? {
         defer { self.drop() }
         _ = self.transactionSlot.reserve()
-        let state: TransactionState = TransactionState(on: self.link, options: options, snapshot: freshness)
+        let state = TransactionState(on: self.link, options: options, snapshot: freshness)
         let end: Result<Value, any Error> = await DqliteTransaction(connection: self, state: state)
             .runClosure(holdingWriteLock: false, file, line, body)
         state.scheduler.stopAll()

@@ -25,8 +25,8 @@ public struct DqliteChildren<Record: DqliteRecord>: DqliteDecodable {
     public init(wrappedValue: [Record]) { self.wrappedValue = wrappedValue }
 
     public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> DqliteChildren {
-        let json: JSONText = JSONText(try String?.decode(from: cell) ?? "[]")
-        var columns: DqliteColumns = DqliteColumns(names: [])
+        let json = JSONText(try String?.decode(from: cell) ?? "[]")
+        var columns = DqliteColumns(names: [])
         var children: [Record] = []
         for object in json.parts(between: "[", and: "]") ?? [json] {
             // An object that has passed through a subquery arrives as a string.
@@ -125,12 +125,12 @@ private struct JSONText {
         // The row begins with one word. Each cell has two, and its text is padded to whole words.
         let size: Int = 8 + 24 * names.count + self.bytes.count
         return withUnsafeTemporaryAllocation(byteCount: size, alignment: 8) { memory -> DqliteRow? in
-            var writer: CellRowsWriter = CellRowsWriter(memory.baseAddress!, capacity: size)
+            var writer = CellRowsWriter(memory.baseAddress!, capacity: size)
             guard writer.beginRow(columnCount: names.count),
                 names.indices.allSatisfy({ parts[2 * $0 + 1].write(to: &writer) })
             else { return nil }
             writer.endRow()
-            let rows: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: memory.baseAddress, count: writer.count)
+            let rows = UnsafeRawBufferPointer(start: memory.baseAddress, count: writer.count)
             return DqliteRow(memory: RowMemory(columns: columns, rows: rows), offset: 0)
         }
     }

@@ -55,7 +55,7 @@ extension DqliteClient {
             { (session, attempts) async throws -> Value? in
                 // On a full disk, each refused write rolls back all transactions, but it leaves a held snapshot open.
                 if exchange(&attempts.wasRolledBack, with: false), kind == .read, session.leader.servesLocalReads {
-                    let current: ReadFreshness = ReadFreshness(maximumLag: .zero, minimumIndex: 0)
+                    let current = ReadFreshness(maximumLag: .zero, minimumIndex: 0)
                     // If the snapshot fails too, the next transaction finds out why.
                     let end = try? await session.connection.readSnapshot(current, options, file, line, body)
                     return try end?.get()

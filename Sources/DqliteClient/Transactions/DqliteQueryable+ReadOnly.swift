@@ -35,7 +35,7 @@ extension DqliteTransaction {
     ) async throws -> Value {
         guard self.snapshot == nil, self.state.snapshot == nil else { return try await body(self) }
         if !self.ownsSession, self.state.readOnlyClosures.load(ordering: .relaxed) == 0 {
-            let query: DqliteQuery = DqliteQuery(unsafeSQL: "PRAGMA query_only", isReadOnly: true)
+            let query = DqliteQuery(unsafeSQL: "PRAGMA query_only", isReadOnly: true)
             let isOn: Bool = try await self.value(query, options: .defaults.measured, file: file, line: line)
             if isOn { return try await body(self) }
         }
@@ -52,7 +52,7 @@ extension DqliteTransaction {
     }
 
     private func setQueryOnly(_ isOn: Bool, _ file: String, _ line: Int) async throws(DqliteError) {
-        let query: DqliteQuery = DqliteQuery(unsafeSQL: "PRAGMA query_only = \(isOn ? "ON" : "OFF")", isReadOnly: true)
+        let query = DqliteQuery(unsafeSQL: "PRAGMA query_only = \(isOn ? "ON" : "OFF")", isReadOnly: true)
         _ = try await self.connection.run(nil, query, in: self, as: isOn ? [] : .cleanup, .defaults, file, line) {
             requester async throws(DqliteError) in
             try await self.connection.send(

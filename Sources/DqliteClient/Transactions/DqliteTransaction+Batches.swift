@@ -30,7 +30,7 @@ extension DqliteTransaction {
         guard queries.count > 1 else {
             return results.append(try await self.execute(first, options: options, file: file, line: line))
         }
-        let summary: DqliteQuery = DqliteQuery(unsafeSQL: first.sql, isReadOnly: false)
+        let summary = DqliteQuery(unsafeSQL: first.sql, isReadOnly: false)
         _ = try await self.connection.run(.execute, summary, in: self, options, file, line) {
             requester async throws(DqliteError) in
             var pending: [Requester.Pending<ExecSQLRequest>] = []
@@ -100,7 +100,7 @@ extension DqliteTransaction {
         let group = "(" + Array(repeating: "?", count: columns.count).joined(separator: ", ") + ")"
         var maximum = 32_766
         if self.connection.link.encoding == .dqlite, rows.count * columns.count > 255 {
-            let probe: DqliteQuery = DqliteQuery(unsafeSQL: head, isReadOnly: true)
+            let probe = DqliteQuery(unsafeSQL: head, isReadOnly: true)
             _ = try await self.connection.run(nil, probe, in: self, options, file, line) {
                 requester async throws(DqliteError) in
                 if try await !requester.nodeReadsRevisions() { maximum = 255 }

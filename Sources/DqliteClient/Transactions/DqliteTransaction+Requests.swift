@@ -7,9 +7,9 @@ extension DqliteTransaction {
         let rawValue: UInt8
 
         /// The request begins or ends a scope, so no other one may be in flight.
-        static let boundary: Role = Role(rawValue: 1)
+        static let boundary = Role(rawValue: 1)
         /// The request runs even if its task is canceled or the transaction has ended.
-        static let cleanup: Role = Role(rawValue: 2)
+        static let cleanup = Role(rawValue: 2)
     }
 
     /// The nested transactions in whose closures the current task runs. Such a closure can also use the outer
@@ -22,7 +22,7 @@ extension DqliteTransaction {
         _ send: (Requester) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
         var requester: Requester = self.connection.requester(inTransaction: self.state.snapshot == nil)
-        let request: TransactionQueue.Request = TransactionQueue.Request(
+        let request = TransactionQueue.Request(
             scopes: self.scopes + Self.scopesOfTask, onlyReads: query.onlyReads, runsAlone: role.contains(.boundary))
         (requester.configuration.callTimeout, requester.snapshot) = (self.statementTimeout, self.state.snapshot)
         requester.acceptsEarlyResponses = self.state.sharesCommits
@@ -116,7 +116,7 @@ extension DqliteTransaction {
     private func open(
         _ id: TransactionQueue.ScopeID, _ savepoint: String?, _ file: String, _ line: Int
     ) async throws(DqliteError) {
-        let query: DqliteQuery = DqliteQuery(unsafeSQL: "SAVEPOINT \(savepoint ?? "")", isReadOnly: savepoint == nil)
+        let query = DqliteQuery(unsafeSQL: "SAVEPOINT \(savepoint ?? "")", isReadOnly: savepoint == nil)
         do throws(DqliteError) {
             _ = try await self.run(query, as: .boundary, .defaults) { requester async throws(DqliteError) in
                 if savepoint != nil { _ = try await self.connection.send(query, with: requester) }
@@ -136,7 +136,7 @@ extension DqliteTransaction {
         guard let savepoint else { return }
         if undoing { self.state.undo(id) }
         let sql: String = (undoing ? "ROLLBACK TO \(savepoint); " : "") + "RELEASE \(savepoint)"
-        let query: DqliteQuery = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
+        let query = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
         do throws(DqliteError) {
             _ = try await self.run(query, as: [.boundary, .cleanup], .defaults) { requester async throws(DqliteError) in
                 try self.state.check()

@@ -12,22 +12,22 @@ struct ManualTransaction {
     /// An open BEGIN or savepoint.
     private struct Level {
         var savepoint: [UInt8]?
-        var followsWrites: Bool = false
+        var followsWrites = false
     }
 
     private var levels: [Level] = [] {
         didSet { if self.levels.isEmpty { self.hasWrites = false } }
     }
     /// Whether a write has succeeded in the transaction, and the program has not tried to end it since.
-    private(set) var hasWrites: Bool = false {
+    private(set) var hasWrites = false {
         didSet { if !self.hasWrites { self.mayHaveCommitted = false } }
     }
     /// Whether a script may have committed these writes and begun another transaction before it failed.
     private(set) var mayHaveCommitted = false
     /// Whether the client has closed the connection although the transaction had writes.
     var hasLostWrites = false
-    private var running: Int = 0
-    private var begun: Int = 0
+    private var running = 0
+    private var begun = 0
 
     var mayBeOpen: Bool { self.running > 0 || !self.levels.isEmpty }
 

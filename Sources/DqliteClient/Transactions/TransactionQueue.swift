@@ -29,14 +29,14 @@ struct TransactionQueue {
 
     private struct Scope {
         let id: ScopeID
-        var isReadOnly: Bool = false
+        var isReadOnly = false
         /// Whether the requests of other tasks no longer wait.
-        var isShared: Bool = false
+        var isShared = false
         /// Whether other tasks have written within the scope, or may have read its changes.
-        var hasDependents: Bool = false
-        var hasWrites: Bool = false
+        var hasDependents = false
+        var hasWrites = false
         /// Whether a read of another task may be in flight. A write that gets its permit later can overtake it.
-        var isBeingRead: Bool = false
+        var isBeingRead = false
         /// When the scope was first seen to hold up a request.
         var blocksSince: NIODeadline?
         /// The requests for which this is the innermost open scope.
@@ -51,8 +51,8 @@ struct TransactionQueue {
     /// The transaction itself, and then the open scopes in the order in which they began.
     private var scopes: [Scope] = [Scope(id: 0)]
     /// The number of requests in flight, and of results that have not arrived completely.
-    private(set) var running: Int = 0
-    private var runsAlone: Bool = false
+    private(set) var running = 0
+    private var runsAlone = false
     private var lastMove: NIODeadline = .distantPast
 
     init(width: Int) { self.width = width }

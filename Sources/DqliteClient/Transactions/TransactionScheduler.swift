@@ -36,7 +36,7 @@ final class TransactionScheduler: Sendable {
         let (permit, results) = self.state.withLock { state -> (Completion<Void>?, [ResponseStream]) in
             if state.queue.admit(request) { return (nil, state.results) }
             // A task that is canceled while it gets its permit passes it on.
-            let waiter: TransactionQueue.Waiter = TransactionQueue.Waiter(
+            let waiter = TransactionQueue.Waiter(
                 request: request, completion: Completion(onLate: { self.release() }), arrival: self.link.now,
                 timeout: timeout.map { TimeAmount(clamping: $0) } ?? .nanoseconds(.max),
                 limitsWholeWait: limitsWholeWait)
@@ -120,7 +120,7 @@ final class TransactionScheduler: Sendable {
             self.setTimer(at: next.map { max($0, now + .milliseconds(10)) }, &state)
             return late
         }
-        let error: DqliteError = DqliteError(
+        let error = DqliteError(
             .deadlineExceeded,
             reason: "the statement waited for an earlier statement, an unread result, or a nested closure of its "
                 + "transaction")

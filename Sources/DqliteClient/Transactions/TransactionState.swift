@@ -15,7 +15,7 @@ final class TransactionState: Sendable {
         /// The statements in flight.
         var running: [DqliteQuery] = []
         var isInDoubt = false
-        var needsLeader: Bool = false
+        var needsLeader = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
         var undoneScopes: Set<TransactionQueue.ScopeID> = []

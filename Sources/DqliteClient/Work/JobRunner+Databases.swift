@@ -9,7 +9,7 @@ extension JobRunner {
         open: @escaping @Sendable (String) async throws -> Target
     ) async {
         let main: String = self.client.configuration.database
-        let list: DatabaseList = DatabaseList(self.client, migrations)
+        let list = DatabaseList(self.client, migrations)
         await withDiscardingTaskGroup { group in
             await self.retrying(in: main) { backoff in
                 for try await rows in self.client.observe(names, file: self.file, line: self.line) {
@@ -32,7 +32,7 @@ extension JobRunner {
     private func run(
         _ bytes: [UInt8], in list: DatabaseList, _ open: @escaping @Sendable (String) async throws -> Target
     ) async {
-        let name: String = String(decoding: bytes, as: UTF8.self)
+        let name = String(decoding: bytes, as: UTF8.self)
         while !Task.isCancelled, let removal = list.nextRemoval(of: bytes) {
             await withDiscardingTaskGroup { group in
                 group.addTask { await self.run(in: name, of: list, open) }

@@ -42,7 +42,7 @@ package struct JobRunner<Job>: Sendable {
 
     /// Runs the jobs of one database until the task is canceled. Calls `open` again after the query has failed.
     func run(in name: String, open: () async throws -> Target) async {
-        var schedule: JobSchedule = JobSchedule()
+        var schedule = JobSchedule()
         await self.retrying(in: name) { backoff in
             let target: Target = try await open()
             let limit: Atomic<Int> = Atomic(schedule.limit)

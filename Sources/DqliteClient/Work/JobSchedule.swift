@@ -60,11 +60,11 @@ struct JobSchedule {
     private var due: [Int] = []
     private var nextSearch: NIODeadline = .distantPast
     /// The number of consecutive jobs whose rows were due again after they had made progress.
-    private var streak: Int = 0
+    private var streak = 0
     /// Until this time, new rows go first. Slow retries thus take at most half of the time from them.
     private var endOfYield: NIODeadline = .distantPast
     /// Whether the last job was a retry. However short it was, a new row goes next.
-    private var hasRetried: Bool = false
+    private var hasRetried = false
     /// Whether a job has returned since the last result, so that only the next result can tell what became of its row.
     private(set) var hasFinishedRows = false
 
@@ -187,7 +187,7 @@ struct JobSchedule {
     }
 
     private static func digest(of row: DqliteRow, columns: Int = .max) -> Int {
-        var hasher: Hasher = Hasher()
+        var hasher = Hasher()
         row.hash(into: &hasher, columns: columns)
         return hasher.finalize()
     }
@@ -196,13 +196,13 @@ struct JobSchedule {
 extension Backoff {
     /// The pauses after failures of a job, of its query, or of its database.
     static var ofJobs: Backoff {
-        var policy: DqliteClientConfiguration.RetryPolicy = DqliteClientConfiguration.RetryPolicy()
+        var policy = DqliteClientConfiguration.RetryPolicy()
         (policy.initialBackoff, policy.maximumBackoff) = (.seconds(1), .seconds(300))
         return Backoff(policy)
     }
 
     mutating func nextPause() -> Duration {
-        var random: SystemRandomNumberGenerator = SystemRandomNumberGenerator()
+        var random = SystemRandomNumberGenerator()
         return self.next(using: &random)
     }
 }

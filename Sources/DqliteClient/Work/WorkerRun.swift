@@ -20,7 +20,7 @@ package final class WorkerRun: Sendable {
         /// The loops that are handling a result, with their tasks if a DELETE may stop them.
         var loops: [ObjectIdentifier: Int?] = [:]
         /// Whether the run belongs to a ``JobRunner``, so that only jobs count as loops.
-        var hasJobs: Bool = false
+        var hasJobs = false
         /// The actions that wait until a finishing run is over.
         var deferred: [@Sendable () -> Void] = []
     }
@@ -196,7 +196,7 @@ package final class WorkerRun: Sendable {
     func checkIsOwn(_ leader: MemberConnection) throws(DqliteError) {
         let own = self.leader()
         guard own != leader.address else { return }
-        let reason: String = "the work on the leader writes only while it leads"
+        let reason = "the work on the leader writes only while it leads"
         guard self.hasEnded.load(ordering: .acquiring) else {
             throw DqliteError(.notLeader, reason: reason, leaderHint: own)
         }

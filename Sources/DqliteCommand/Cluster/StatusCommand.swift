@@ -34,7 +34,7 @@ struct StatusCommand: AsyncParsableCommand {
     var watch = false
 
     @Flag(help: "Also fail after any warning, for example about a backup, a certificate, or a standby.")
-    var strict: Bool = false
+    var strict = false
 
     func run() async throws {
         guard self.watch else {

@@ -57,7 +57,7 @@ struct StatusJSON: Encodable {
     }
 
     var healthy = false
-    var needsAttention: Bool = true
+    var needsAttention = true
     var summary: String
     var cluster: String?
     var leader: String?

@@ -27,9 +27,9 @@ struct EngineParts: Sendable {
     let waitingCheckpoints: Monitor<Int> = Monitor(0)
     /// Whether a checkpoint has synced the directory. The previous process may have ended before it did so.
     let hasSyncedDirectory: Monitor<Bool> = Monitor(false)
-    let needed: NeededEntries = NeededEntries()
+    let needed = NeededEntries()
     let unappliedGroup = UnappliedGroup()
-    let partLock: PartLock = PartLock()
+    let partLock = PartLock()
     /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
     /// that many busy databases do not multiply the memory.
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)

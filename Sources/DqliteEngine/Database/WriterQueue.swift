@@ -16,7 +16,7 @@ struct WriterQueue {
         var deadline: Instant
         /// The place of a new request, or `nil` if the request has begun, so that no overload refuses it.
         var place: Backlog.Place?
-        var origin: Origin = Origin()
+        var origin = Origin()
         /// The deadline that it had before a turn extended it, or `nil` if it is in none.
         var deadlineBeforeTurn: Instant?
 
@@ -39,12 +39,12 @@ struct WriterQueue {
     }
 
     /// The number of statements for which a request waits only once. A longer script lets the others catch up.
-    private static let grantsInARow: Int = 16
+    private static let grantsInARow = 16
 
     /// The session that holds the lock, and the time at which it acquired the lock.
     private(set) var holder: (owner: Owner, since: Instant)?
     /// See ``Waiter/isInTurn``.
-    private(set) var isHolderInTurn: Bool = false
+    private(set) var isHolderInTurn = false
     var waiters = Queue<Waiter>()
     private var lastTicket: Ticket = 0
     var backlog = Backlog()
@@ -67,7 +67,7 @@ struct WriterQueue {
         if holder.owner == owner { return .granted }
         self.lastTicket += 1
         let place = self.backlog.place(at: Self.seconds(now), timeout: (patience ?? timeout) / .seconds(1))
-        let waiter: Waiter = Waiter(
+        let waiter = Waiter(
             owner: owner, ticket: self.lastTicket, since: now, deadline: now + timeout,
             place: earlierGrants == 0 ? place : nil, origin: origin)
         if earlierGrants.isMultiple(of: Self.grantsInARow) {

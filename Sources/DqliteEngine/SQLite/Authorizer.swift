@@ -32,7 +32,7 @@ final class Authorizer {
         /// Whether the statement reads the result of a PRAGMA from a virtual table.
         var readsPragma = false
         /// Whether that table is `pragma_data_version`.
-        var readsDataVersion: Bool = false
+        var readsDataVersion = false
         /// Whether the statement reads TEMP objects or other state of the session's own connection.
         var needsConnection = false
         /// Whether the statement itself, and not only a trigger, calls `changes()` or `total_changes()`.
@@ -67,7 +67,7 @@ final class Authorizer {
     /// The reason for the last rejection.
     var rejection: String?
     var findings = Findings()
-    var changedTables: ChangedTables = ChangedTables()
+    var changedTables = ChangedTables()
     var usedNames = UsedNames()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.

@@ -6,19 +6,19 @@ internal import DqliteSQL
 /// SQLite reports them while it compiles a statement with its triggers. The list begins when the session first sets
 /// `foreign_keys`, because SQLite then compiles all statements again.
 struct ChangedTables {
-    private static let maximumCount: Int = 500
-    private static let maximumNameSize: Int = 256
+    private static let maximumCount = 500
+    private static let maximumNameSize = 256
 
     /// The names, or `nil` if they are not known.
     private var names: Set<String>?
-    private var hasBegun: Bool = false
+    private var hasBegun = false
 
     /// Begins the list. It is never empty, so that clients can tell it from the result of an unknown PRAGMA.
     mutating func begin() { if !exchange(&self.hasBegun, with: true) { self.names = ["sqlite_master"] } }
 
     mutating func insert(_ table: UnsafePointer<CChar>?) {
         guard let count = self.names?.count, let table else { return }
-        let name: String = String(cString: table)
+        let name = String(cString: table)
         self.names?.insert(name)
         if count >= Self.maximumCount || name.utf8.count > Self.maximumNameSize { self.names = nil }
     }

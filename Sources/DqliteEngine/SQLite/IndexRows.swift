@@ -53,7 +53,7 @@ struct IndexRows {
 
     /// Returns a number that identifies the copied values of all rows in any order, so that SQLite sorts nothing.
     private func digest(_ access: String) throws(EngineError) -> Int {
-        var sum: Int = 0
+        var sum = 0
         let values: String = self.copied.map { "quote(\($0))" }.joined(separator: ", ")
         try self.database.forEachTexts(of: self.query(values, access)) { sum &+= $0.hashValue }
         return sum

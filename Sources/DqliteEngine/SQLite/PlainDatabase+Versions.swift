@@ -49,7 +49,7 @@ extension PlainDatabase {
         }
         for name in names.union(self.staleIndexes).sorted() {
             let isStale: Bool = self.staleIndexes.contains(name)
-            var problem: String = "has other rows than"
+            var problem = "has other rows than"
             do throws(EngineError) {
                 let index = try IndexRows(name, in: self)
                 guard isStale || !self.uncheckedTables.contains(index.table.quoted(with: "'")) else { continue }

@@ -33,7 +33,7 @@ package final class PlainDatabase {
     /// The indexes that do not match their tables, because of damage or of another version of SQLite.
     var staleIndexes: Set<String> = []
     /// Whether the operator has asked to rebuild all such indexes, including those on plain columns.
-    var reindexes: Bool = false
+    var reindexes = false
 
     /// - Parameter options: The query of the file's URI, such as `mode=ro`.
     init(

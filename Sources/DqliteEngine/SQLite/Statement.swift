@@ -51,9 +51,9 @@ final class Statement {
         /// The statement stands for `PRAGMA defer_reindex`.
         static let defersReindex = Traits(rawValue: 32768)
         /// A REINDEX, which SQLite does not compile again if it has found no index.
-        static let isReindex: Traits = Traits(rawValue: 65536)
+        static let isReindex = Traits(rawValue: 65536)
         /// The statement reads `PRAGMA data_version`, whose values are comparable only within one connection.
-        static let readsDataVersion: Traits = Traits(rawValue: 131_072)
+        static let readsDataVersion = Traits(rawValue: 131_072)
 
         /// A statement with one of these is never cached.
         static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes, .isReindex]

@@ -148,7 +148,7 @@ final class Execution: @unchecked Sendable {
     /// The statements of an atomic batch, until it has ended. Each one is a script of its own.
     var batch: AtomicBatch?
     /// How often the request has asked for the write lock. Outside of a transaction, each statement does.
-    var lockRequests: Int = 0
+    var lockRequests = 0
     /// The state of the session before the request, if its client has asked for the state.
     var earlierState: SessionState?
     var run = Run()

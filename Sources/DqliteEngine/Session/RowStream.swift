@@ -30,7 +30,7 @@ struct RowStream {
     private var next = Next.step
     private(set) var hasStepped = false
     /// Whether the statement is a write that has nothing left to do but to return its rows.
-    private(set) var hasMadeChanges: Bool = false
+    private(set) var hasMadeChanges = false
     /// Whether the number of columns has changed since the last run of the statement.
     private(set) var columnsHaveChanged = false
     /// Receives the rows too, if it is set before the first step.

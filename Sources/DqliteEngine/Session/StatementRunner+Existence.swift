@@ -6,7 +6,7 @@ extension StatementRunner {
     /// Throws if a transaction would create the database. Only the overlay shows a deletion that is not committed yet.
     func checkExistence(on connection: Connection) throws(EngineError) {
         guard self.mode == .existing, self.holdsWriteLock, !connection.isWriting else { return }
-        var isBlank: Bool = true
+        var isBlank = true
         try self.perform(on: connection) { () throws(EngineError) in
             for (name, blank) in [("page_count", "1"), ("user_version", "0"), ("application_id", "0")] where isBlank {
                 isBlank = try connection.texts(of: "PRAGMA main.\(name)") == [[blank]]

@@ -175,7 +175,7 @@ extension StatementRunner {
             if !self.database.exists, execution.replacement == nil { try DatabaseName.checkNew(self.database.name) }
             try self.database.checkCreation()
             defer { execution.lockRequests += 1 }
-            var origin: WriterQueue.Origin = WriterQueue.Origin(connection: self.client)
+            var origin = WriterQueue.Origin(connection: self.client)
             if case .begins(let ticket) = execution.context.turn { origin.ticket = ticket }
             switch self.database.requestWriteLock(
                 for: self.number, timeout: self.writeTimeout, patience: execution.context.timeout,

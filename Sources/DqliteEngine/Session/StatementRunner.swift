@@ -61,7 +61,7 @@ final class StatementRunner: @unchecked Sendable {
     /// The newest transaction that an early response may have shown, until another response has waited for it.
     var shownEarly: OverlayTransaction?
     /// Whether the client has results from its own replica that no replay has confirmed yet (rule 86).
-    var awaitsReplay: Bool = false
+    var awaitsReplay = false
     var execution: Execution?
     var meter = Meter()
 

@@ -31,7 +31,7 @@ final class StopFlag: Sendable {
     nonisolated(unsafe) var query: RunningQuery?
 
     /// Whether only the engine may stop the statement, between two rows. Only the operation's thread uses this.
-    nonisolated(unsafe) private(set) var stopsOnlyBetweenRows: Bool = false
+    nonisolated(unsafe) private(set) var stopsOnlyBetweenRows = false
 
     var isSet: Bool { self.value.load(ordering: .acquiring) }
 

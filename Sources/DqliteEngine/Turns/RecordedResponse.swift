@@ -22,7 +22,7 @@ package enum RecordedResponse: Sendable {
         var hash = dq_sha256_begin()
         dq_sha256_add(&hash, [kind], 1)
         dq_sha256_add(&hash, bytes, bytes.count)
-        var digest: [UInt8] = [UInt8](repeating: 0, count: 32)
+        var digest = [UInt8](repeating: 0, count: 32)
         dq_sha256_end(hash, &digest)
         return digest
     }
@@ -47,7 +47,7 @@ package final class ResponseRecorder: ResponseSink {
 
     /// Returns the settings of a statement that runs on a copy or in a replay.
     package static func context(as role: TurnRole, wantsDeclaredTypes: Bool) -> RequestContext {
-        var context: RequestContext = RequestContext()
+        var context = RequestContext()
         (context.requiresTransaction, context.acceptsEarlyResponse, context.wantsEnd) = (true, true, true)
         (context.turn, context.wantsDeclaredTypes) = (role, wantsDeclaredTypes)
         return context

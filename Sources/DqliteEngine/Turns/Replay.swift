@@ -9,8 +9,8 @@ struct Replay: Sendable {
     private struct Step: RequestBytes {
         let request: any RequestBytes
         let range: Range<Int>
-        var isQuery: Bool = false
-        var wantsDeclaredTypes: Bool = false
+        var isQuery = false
+        var wantsDeclaredTypes = false
         var time: Int64 = 0
         var digest: [UInt8] = []
 
@@ -33,7 +33,7 @@ struct Replay: Sendable {
             as: .replayed(time: step.time), wantsDeclaredTypes: step.wantsDeclaredTypes)
         (context.timeout, context.writeDenial) = (self.context.timeout, self.context.writeDenial)
         let interrupt: @Sendable () -> Void = { self.session.interrupt() }
-        let recorder: ResponseRecorder = ResponseRecorder(interrupt: interrupt) { response in
+        let recorder = ResponseRecorder(interrupt: interrupt) { response in
             guard self.matches(response, step) else { return self.finish(as: .refuted) }
             self.run(from: step.range.upperBound)
         }
@@ -58,7 +58,7 @@ struct Replay: Sendable {
     private func step(from offset: Int) throws(WireError) -> Step? {
         // The bytes stay at this address as long as the request exists.
         let bytes: UnsafeRawBufferPointer = self.request.withUnsafeBytes { $0 }
-        var reader: ProtobufReader = ProtobufReader(
+        var reader = ProtobufReader(
             UnsafeRawBufferPointer(rebasing: bytes[offset...]), message: ReplayRequest.messageName)
         while let key = try reader.nextKey() {
             guard key == ReplayRequest.ProtobufKey.statements else {
@@ -67,8 +67,8 @@ struct Replay: Sendable {
             }
             let body: UnsafeRawBufferPointer = try reader.bytes()
             let end: Int = offset + reader.offset
-            var step: Step = Step(request: self.request, range: end - body.count..<end)
-            var fields: ProtobufReader = ProtobufReader(body, message: ReplayedStatement.messageName)
+            var step = Step(request: self.request, range: end - body.count..<end)
+            var fields = ProtobufReader(body, message: ReplayedStatement.messageName)
             while let key = try fields.nextKey() {
                 switch key {
                 case ReplayedStatement.ProtobufKey.isQuery: step.isQuery = try fields.varint() != 0

@@ -7,7 +7,7 @@ internal import DqliteProtocol
 /// the copy cannot do exactly like the leader is an error, after which the client continues on the leader.
 extension StatementRunner {
     /// The memory for the pages of a private copy, in bytes.
-    static let maximumCopySize: Int = 4 << 20
+    static let maximumCopySize = 4 << 20
 
     private static let transactionOfClient: String = "\"dqlite turn\""
     /// These statements depend on more than the rows of the database, or change more.
@@ -26,9 +26,9 @@ extension StatementRunner {
         if ConnectionDefinitions(of: self.database, .committed).mayMisreadSchema { throw Self.notOnCopy }
         var limits: EngineConfiguration = self.configuration
         limits.maximumValueSize = min(limits.maximumValueSize, Self.maximumCopySize / 4)
-        let authorizer: Authorizer = Authorizer(
+        let authorizer = Authorizer(
             isStateless: false, isReadOnly: false, maximumCacheSize: limits.maximumCacheSize, view: .overlay)
-        let connection: Connection = try Connection(
+        let connection = try Connection(
             .overlay, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag, limits: limits,
             isPrivate: true)
         connection.progress.maximumCacheSize = Self.maximumCopySize

@@ -11,7 +11,7 @@ extension WriterQueue {
     }
 
     /// The number of transactions that can follow the first one of a turn.
-    private static let maximumTurnLength: Int = 128
+    private static let maximumTurnLength = 128
     /// The number of followers with which a turn may raise the capacity enough to end an overload.
     private static let promisingTurnLength = 8
 

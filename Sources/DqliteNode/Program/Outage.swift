@@ -75,10 +75,10 @@ final class Outage: Sendable {
 private struct NoCluster: Cluster {
     typealias Completion = @Sendable (Result<Void, EngineError>) -> Void
 
-    let isServing: Bool = false
-    let view: ClusterView = ClusterView()
+    let isServing = false
+    let view = ClusterView()
     let appliedIndex: LogIndex = .zero
-    let newestIndex: NewestIndex = NewestIndex()
+    let newestIndex = NewestIndex()
 
     func change(_: ClusterChange, completion: @escaping Completion) { completion(.failure(.notLeader)) }
     func confirmFreshness(within _: Duration, completion: @escaping Completion) { completion(.failure(.notLeader)) }

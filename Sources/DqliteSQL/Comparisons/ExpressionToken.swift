@@ -12,7 +12,7 @@ struct ExpressionToken {
     /// Returns the tokens of one or more statements, and the number of values that they take.
     static func all(in sql: UnsafeRawBufferPointer) -> (tokens: [ExpressionToken], valueCount: Int) {
         var (tokens, end) = ([ExpressionToken](), 0)
-        var numbers: SQLValueNumbers = SQLValueNumbers()
+        var numbers = SQLValueNumbers()
         for token in SQLTokens(sql) {
             let text = token.text(in: sql)
             let space = String(decoding: sql[end..<token.range.lowerBound], as: UTF8.self)

@@ -14,7 +14,7 @@ import Testing
 struct StoredBackupTests {
     /// The fixture, in which one object is replaced or missing.
     private struct Changed: DqliteBackupStorage {
-        var format: Int = 1
+        var format = 1
         var name = ""
         var bytes: [UInt8]?
 

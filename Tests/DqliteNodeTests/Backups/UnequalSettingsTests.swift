@@ -42,7 +42,7 @@ import Testing
                 if node.id == 2, !hasWitness { node.continuousBackup.storage = nil }
                 if node.id == 3 { node.continuousBackup.retention = .seconds(1) }
             } _: { cluster, client in
-                var step: Int = 0
+                var step = 0
                 /// Stores a restore point, and returns the time of the oldest one.
                 func advance() async throws -> DqliteBackupTime {
                     step += 1

@@ -84,7 +84,7 @@ final class FakeSession: StorageSession {
         /// Whether the engine has closed the session.
         var isOver = false
         /// Whether it has done so only to make room for another database.
-        var isRetired: Bool = false
+        var isRetired = false
         var wantsWriteLock = false
     }
 

@@ -14,9 +14,9 @@ import Testing
 
     /// Returns a follower of node 2 that has got its entries at once, and has applied one in each tick since.
     private func follower(entries: UInt64 = 100, ticks: UInt64 = 20) -> CoreOfVoter {
-        let node: CoreOfVoter = CoreOfVoter()
+        let node = CoreOfVoter()
         node.applies = false
-        var request: AppendEntries = AppendEntries(
+        var request = AppendEntries(
             term: Term(1), previousIndex: LogIndex(1), previousTerm: Term(1), leaderCommit: LogIndex(entries),
             entries: (2...entries).map { Entry(index: LogIndex($0), term: Term(1), data: [0]) })
         for tick in 1...ticks {
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test func promotionWaitsUntilEntriesAreApplied() {
-        let node: CoreOfVoter = CoreOfVoter()
+        let node = CoreOfVoter()
         node.capacities[Self.third, default: Capacity()].cannotApply = true
         _ = node.run(seconds: 3)
         for role in [Configuration.Role.standBy, .voter] {

@@ -8,7 +8,7 @@ import Testing
 
 /// Tests the commands that follow the loss of a cluster.
 @Suite(.exclusive, .blocking, .timeLimit(.minutes(3))) struct LastResortTests {
-    private static let table: String = "CREATE TABLE t AS SELECT 4711 AS n"
+    private static let table = "CREATE TABLE t AS SELECT 4711 AS n"
 
     private func sql(_ sql: String, in database: String, on node: ChildProcess) async throws -> String {
         let result = try await Tool.run(["sql", "--members", "\(node.address)", database, sql])

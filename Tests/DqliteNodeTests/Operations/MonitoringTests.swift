@@ -123,7 +123,7 @@ struct MonitoringTests {
             try cluster.startMembers([1], "10.0.0.1:9001", options: "--backup-to \(cluster.path)/mount/backup")
             try await cluster.waitUntilHealthy(voters: [1])
             try await cluster.sql("CREATE TABLE t (x)")
-            let command: String = "dqlite status --members 10.0.0.1:9001 --format json"
+            let command = "dqlite status --members 10.0.0.1:9001 --format json"
             try await cluster.wait { try await cluster.run(command).contains(#""error":"#) }
             let strict = try await cluster.attempt(command + " --strict")
             try #require(strict.status == 1, "\(strict)")

@@ -82,14 +82,14 @@ import Testing
             CREATE TABLE u (id INTEGER PRIMARY KEY, email, team, deleted) \(options); CREATE INDEX \(index);
             INSERT INTO u (id, email) VALUES (1, 'a')
             """)
-        let old: Data = try Data(contentsOf: URL(filePath: file))
+        let old = try Data(contentsOf: URL(filePath: file))
         try PlainSQLite.rows(in: file, change)
-        var new: Data = try Data(contentsOf: URL(filePath: file))
+        var new = try Data(contentsOf: URL(filePath: file))
         new.replaceSubrange(4096..<8192, with: old[4096..<8192])
         try new.write(to: URL(filePath: file))
     }
 
-    private static let insert: String = "INSERT INTO u (id, email) VALUES (2, 'b'), (3, 'c')"
+    private static let insert = "INSERT INTO u (id, email) VALUES (2, 'b'), (3, 'c')"
     private static let tears: [[String]] = [
         ["e ON u (email) WHERE deleted IS NULL", Self.insert],
         ["e ON u (email) WHERE deleted IS NULL", "UPDATE u SET email = 'b'"],
@@ -138,17 +138,17 @@ import Testing
             try await withTemporaryDirectoryAsync { path in
                 let old = try start(versions[0], ChildProcess.nodeArguments(in: path + "/node"))
                 defer { old.kill() }
-                let sql: String = """
+                let sql = """
                     CREATE TABLE place (id INTEGER PRIMARY KEY, lat REAL); CREATE INDEX near ON place (round(lat, 6));
                     INSERT INTO place VALUES (1, 39.985792)
                     """
-                let first: String = "--members=\(try await old.ready().address)"
+                let first = "--members=\(try await old.ready().address)"
                 try #require(try await Tool.run(["sql", first, "a", sql]).status == 0)
                 try await old.stop()
 
                 let new = try start(versions[1], ChildProcess.nodeArguments(in: path + "/node"))
                 defer { new.kill() }
-                let members: String = "--members=\(try await new.ready().address)"
+                let members = "--members=\(try await new.ready().address)"
                 let saved = try await start(versions[1], ["backup", members, "a", path + "/a.db"]).end()
                 try #require(saved.status == 0 && saved.errors.contains(#"index "near""#), "\(saved)")
                 try self.tear(path + "/torn.db", index: "e ON u (email) WHERE deleted IS NULL")

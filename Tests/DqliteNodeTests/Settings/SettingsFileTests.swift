@@ -86,7 +86,7 @@ import Testing
     }
 
     @Test func errorSaysWhereCredentialsForS3Belong() throws {
-        let line: String = "export AWS_SECRET_ACCESS_KEY=\(Self.secret)"
+        let line = "export AWS_SECRET_ACCESS_KEY=\(Self.secret)"
         let error = try #require(throws: DqliteNodeError.self) { try self.read(line) }
         #expect(error.message.contains("DQLITE_S3_KEYS_FILE"))
         #expect(!error.message.contains("0123456789"))

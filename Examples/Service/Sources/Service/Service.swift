@@ -15,7 +15,7 @@ import Hummingbird
         let database = DqliteDatabase("bookmarks", configuration: .environment(), migrations: migrations)
         let port = ProcessInfo.processInfo.environment["PORT"] ?? "8080"
         guard let port = UInt16(port) else { fail("PORT must be a number up to 65535, not \"\(port)\"") }
-        let feed: Feed = Feed(database)
+        let feed = Feed(database)
         var app = Application(
             router: routes(database, feed), configuration: .init(address: .hostname("127.0.0.1", port: Int(port))))
         app.addServices(database, feed)

@@ -17,7 +17,7 @@ package final class Greeter: Sendable {
         var id: UInt64
         var address: String
         var directory: DirectoryID
-        package var moves: Moves = Moves()
+        package var moves = Moves()
         /// The secret of the cluster, or `nil` if none is configured.
         var secret: ClusterSecret?
         /// Whether the node needs a secret, because other machines can reach it.
@@ -62,7 +62,7 @@ package final class Greeter: Sendable {
         /// cluster.
         var isConfigured = false
         /// The newest configuration.
-        var newest: Configuration = Configuration()
+        var newest = Configuration()
         /// A committed configuration, while this node is current.
         var confirmed: Configuration?
         /// The checksum of the node's current list of members, or zero if it has none.

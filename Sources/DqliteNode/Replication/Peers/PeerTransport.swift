@@ -10,7 +10,7 @@ package final class PeerTransport: RaftTransport {
     private struct Report {
         var address: String
         var directory: DirectoryID?
-        var moves: Moves = Moves()
+        var moves = Moves()
     }
 
     private struct State {

@@ -45,7 +45,7 @@ final class NodeState: Sendable {
     private let weightOfNode = Atomic<UInt64>(0)
     let dumps: DumpPermits
     let requestMemory: RequestMemory
-    let localLinks: LocalLinks = LocalLinks()
+    let localLinks = LocalLinks()
 
     init(
         id: UInt64, address: String, failureDomain: UInt64, limits: DqliteNodeConfiguration.Limits,

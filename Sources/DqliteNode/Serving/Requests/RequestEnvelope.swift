@@ -20,7 +20,7 @@ package struct RequestEnvelope: Sendable {
     /// The state in a ResumeSessionRequest, which the engine runs like an ExecSQLRequest without SQL.
     private(set) var resumedState: SessionState?
 
-    private static let begin: ByteBuffer = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
+    private static let begin = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
 
     package init(header: RequestHeader, body: ByteBuffer) {
         (self.header, self.body) = (header, body)

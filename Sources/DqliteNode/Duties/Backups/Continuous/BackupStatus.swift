@@ -20,7 +20,7 @@ struct BackupStatus: Equatable, Sendable {
     var requested = 0
     var served = 0
     /// Whether the node is about to exit.
-    var isEnding: Bool = false
+    var isEnding = false
 
     func mayLackChanges(of engine: Engine) -> Bool { self.storedIndex.map { $0 < engine.newestChange } ?? true }
 }

@@ -66,7 +66,7 @@ extension BackupWriter {
         let age = Duration.milliseconds(abs(round.time.milliseconds - Int64(clamping: entry.changesSinceMilliseconds)))
         // A compressed page takes about half the space. We can therefore allow twice as many changed pages before the
         // next base, and a restore still downloads about the same number of bytes.
-        let limit: UInt64 = UInt64(entry.pageCount) * (self.zlib == nil ? 1 : 2)
+        let limit = UInt64(entry.pageCount) * (self.zlib == nil ? 1 : 2)
         return entry.changesSince != 0 && age >= min(self.settings.retention, .seconds(86400))
             || entry.changedPages > max(limit, UInt64(self.settings.sizes.changesPerBase))
     }

@@ -16,7 +16,7 @@ extension BackupWriter {
         var seen: (round: History.Round?, since: ContinuousClock.Instant) = (nil, .now)
         var (lastDeletion, pause) = (ContinuousClock.now, Duration.zero)
         // A deletion that is postponed or unfinished must not wait for the next round, which can take hours.
-        var hasMore: Bool = false
+        var hasMore = false
         var (nextReview, nextSweep) = (ContinuousClock.now + interval * 6, ContinuousClock.now)
         var sample: (round: History.Round?, time: ContinuousClock.Instant) = (nil, .now)
         while true {

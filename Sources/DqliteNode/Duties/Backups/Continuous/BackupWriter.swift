@@ -21,7 +21,7 @@ final class BackupWriter: Sendable {
         /// Knows only how to name objects.
         var names: History
         /// Whether an earlier leader has begun the history.
-        var isInherited: Bool = false
+        var isInherited = false
         /// The names of the objects that point to the folder until it has a round.
         var claims: [String] = []
         /// The number of the last round that this writer has begun to store, or zero.
@@ -159,7 +159,7 @@ final class BackupWriter: Sendable {
         /// The beginning of the look, or `nil` if it was that of another leader.
         var start: ContinuousClock.Instant?
         var lackedDisk = false
-        var isFirst: Bool = false
+        var isFirst = false
     }
 
     private func storeRounds() async throws {

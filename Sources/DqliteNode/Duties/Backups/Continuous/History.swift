@@ -34,7 +34,7 @@ struct History: Sendable {
     /// The first round that tells this line from the others in its folder, or `nil` if the folder's name does that.
     var fork: Round?
     /// Whether a later leader of the same cluster has continued without the last rounds of this line.
-    var isSuperseded: Bool = false
+    var isSuperseded = false
     /// The rounds from which the newest one descends, and that round, in order.
     private(set) var rounds: [Round] = []
     /// The number of parts of each base.

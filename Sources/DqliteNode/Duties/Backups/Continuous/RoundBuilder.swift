@@ -30,7 +30,7 @@ struct RoundBuilder: Sendable {
     /// restore, and adds at most a seventh to the stored pages and lists.
     private static let longestChain: UInt64 = 8
     /// The usual size of a database in the list of a round, in bytes.
-    private static let entrySize: Int = 64
+    private static let entrySize = 64
 
     let engine: Engine
     let sizes: DqliteNodeConfiguration.ContinuousBackup.Sizes

@@ -6,7 +6,7 @@ import NIOCore
 struct ArrivalWatch {
     private static let interval: TimeAmount = .milliseconds(250)
     /// Cancel and Grant, which must get no response, are much shorter.
-    private static let minimumSize: Int = 1024
+    private static let minimumSize = 1024
 
     private var nextReport: NIODeadline?
 

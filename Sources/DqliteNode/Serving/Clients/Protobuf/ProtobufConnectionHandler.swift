@@ -30,7 +30,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     private var caller: Caller?
     private var sessions: SlotSessions<ResultSink>?
     private var silence = SilenceWatch()
-    private var arrival: ArrivalWatch = ArrivalWatch()
+    private var arrival = ArrivalWatch()
     private var timer: (deadline: NIODeadline, task: Scheduled<Void>)?
     /// The last response that was ready immediately. The next one reuses its memory.
     private var response = ByteBuffer()

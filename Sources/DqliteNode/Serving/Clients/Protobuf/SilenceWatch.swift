@@ -21,7 +21,7 @@ struct SilenceWatch {
     /// The sessions whose last request has promised heartbeats.
     private(set) var sessions: Set<UInt64> = []
     private var checks = 0
-    private var unread: Int = 0
+    private var unread = 0
     /// Whether a check is scheduled.
     var isScheduled = false
 
@@ -52,7 +52,7 @@ extension Channel {
     /// The number of bytes that wait in the socket, up to 64 KiB. An event loop reads none while tasks keep arriving,
     /// but its timers still fire.
     var unreadBytes: Int {
-        var bytes: [UInt8] = [UInt8](repeating: 0, count: 64 << 10)
+        var bytes = [UInt8](repeating: 0, count: 64 << 10)
         // NIO's sockets do not block.
         return self.withDescriptor { max(0, recv($0, &bytes, 64 << 10, CInt(MSG_PEEK))) } ?? 0
     }

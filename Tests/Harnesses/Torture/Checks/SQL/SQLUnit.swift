@@ -191,7 +191,7 @@ package struct SQLUnit: Hashable, Sendable, CustomStringConvertible {
     package var staleness: Staleness?
     package var acceptsEarlyResponses = false
     /// Whether the node runs BEGIN before the first call, as for a live query.
-    package var beginsImplicitly: Bool = false
+    package var beginsImplicitly = false
     /// How it was sent, for reports.
     package var route = ""
     /// At least one call.

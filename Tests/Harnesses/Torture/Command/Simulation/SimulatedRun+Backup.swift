@@ -132,7 +132,7 @@ extension SimulatedRun {
     /// A database grows so much that it needs a base, which fails for longer than the retention period. Its last whole
     /// state must stay.
     private func surviveRefusedBases(_ client: DqliteClient) async throws {
-        let name: String = "grown.db"
+        let name = "grown.db"
         await self.require("a database cannot be created") {
             try await client.database(named: name).execute("CREATE TABLE IF NOT EXISTS t AS SELECT x'00' AS bytes")
         }
