@@ -119,7 +119,8 @@ final class Cluster {
         encoding: DqliteConnectionConfiguration.Encoding = .dqlite, group: MultiThreadedEventLoopGroup
     ) async throws -> DqliteConnection {
         var configuration = DqliteConnectionConfiguration(encoding: encoding)
-        (configuration.callTimeout, configuration.tls) = (.seconds(30), tls)
+        configuration.callTimeout = .seconds(30)
+        configuration.tls = tls
         return try await DqliteConnection.connect(
             to: .hostname("127.0.0.1", port: port), database: database, configuration: configuration,
             eventLoopGroup: group, logger: Logger(label: "cluster-benchmark"))

@@ -19,7 +19,9 @@ struct Tenants: Sendable {
     init?(workload: String, numbers: String, in main: DqliteDatabase) {
         let bounds: [Int] = numbers.split(separator: "-").compactMap { Int($0) }
         guard ["create", "tenants"].contains(workload), bounds.count == 2 else { return nil }
-        (self.creates, self.numbers, self.main) = (workload == "create", bounds[0]..<bounds[1], main)
+        self.creates = workload == "create"
+        self.numbers = bounds[0]..<bounds[1]
+        self.main = main
     }
 
     private func database(_ number: Int) async throws -> DqliteDatabase {

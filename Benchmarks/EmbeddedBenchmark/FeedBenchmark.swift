@@ -68,7 +68,8 @@ final class FeedBenchmark: Sendable {
 
     /// Returns the CPU time of an insert in microseconds, including its delivery.
     private func insert(for time: Duration, pause: Duration, isDelivered: Bool) async throws -> Double {
-        let (start, end): (Double, ContinuousClock.Instant) = (ProcessFigures.ownProcessorTime(), .now + time)
+        let start: Double = ProcessFigures.ownProcessorTime()
+        let end: ContinuousClock.Instant = .now + time
         let before: Int = self.delivered.load(ordering: .relaxed)
         var count = 0
         repeat {

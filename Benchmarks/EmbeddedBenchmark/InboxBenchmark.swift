@@ -22,7 +22,10 @@ struct InboxBenchmark {
     let rounds: Rounds
     private let counts = Counts()
 
-    init(copies: [DqliteDatabase], rounds: Rounds) { (self.copies, self.rounds) = (copies, rounds) }
+    init(copies: [DqliteDatabase], rounds: Rounds) {
+        self.copies = copies
+        self.rounds = rounds
+    }
 
     func run() async throws {
         try await self.copies[0].execute(

@@ -73,7 +73,8 @@ struct JobBenchmark {
             var waits: [Double] = []
             var (busy, idle): (Double, Double) = (0, 0)
             for _ in 0..<Self.jobs {
-                let (start, before): (ContinuousClock.Instant, Double) = (.now, ProcessFigures.ownProcessorTime())
+                let start: ContinuousClock.Instant = .now
+                let before: Double = ProcessFigures.ownProcessorTime()
                 waits.append(try await runJob())
                 let between: Double = ProcessFigures.ownProcessorTime()
                 try await Task.sleep(for: start.duration(to: .now))

@@ -90,7 +90,8 @@ struct LockReader {
         var field = Field()
         field.number = number
         field.position = self.position
-        (field.isRepeated, field.isOptional) = (words.first == "repeated", words.first == "optional")
+        field.isRepeated = words.first == "repeated"
+        field.isOptional = words.first == "optional"
         if field.isRepeated || field.isOptional { words = words.dropFirst() }
         guard words.count == 2 || words.count == 4, let type = words.popFirst(), let name = words.popFirst(),
             !self.messages.isEmpty

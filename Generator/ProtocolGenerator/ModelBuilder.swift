@@ -95,7 +95,8 @@ struct ModelBuilder {
 
     private mutating func build(_ message: MessageDescriptor, path: [Int]) -> Message {
         var result = Message()
-        (result.name, result.file) = (message.name, self.file.name)
+        result.name = message.name
+        result.file = self.file.name
         result.fixedOptions = self.options.fixedOptions(in: message.allOptions, of: "MessageOptions")
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
@@ -138,7 +139,8 @@ struct ModelBuilder {
         result.name = field.name
         result.number = field.number
         result.comment = self.comment(path)
-        (result.isRepeated, result.isDeprecated) = (field.isRepeated, field.isDeprecated)
+        result.isRepeated = field.isRepeated
+        result.isDeprecated = field.isDeprecated
         result.fixedOptions = self.options.fixedOptions(in: field.allOptions, of: "FieldOptions")
         result.isOptional = field.isProto3Optional
         result.oneof = field.isProto3Optional ? nil : field.oneofIndex
@@ -194,7 +196,8 @@ struct ModelBuilder {
 
     private mutating func build(_ enumeration: EnumerationDescriptor, path: [Int]) -> Enumeration {
         var result = Enumeration()
-        (result.name, result.file) = (enumeration.name, self.file.name)
+        result.name = enumeration.name
+        result.file = self.file.name
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
         result.reservedNumbers = enumeration.reservedRanges

@@ -29,7 +29,8 @@ package enum ErrorOutput {
         // The handler needs a stack of its own, because the crash can be a stack overflow.
         let size = 1 << 18
         var stack = stack_t()
-        (stack.ss_sp, stack.ss_size) = (.allocate(byteCount: size, alignment: 16), size)
+        stack.ss_sp = .allocate(byteCount: size, alignment: 16)
+        stack.ss_size = size
         sigaltstack(&stack, nil)
         for number in [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP] {
             signal(number) { ErrorOutput.exitAfterCrash($0) }

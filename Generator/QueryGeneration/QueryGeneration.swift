@@ -39,7 +39,8 @@ package struct QueryGeneration: Sendable {
         migrations: [SourceFile], journal: SourceFile?, queries: [SourceFile], configuration: SourceFile?,
         log: Diagnostics
     ) {
-        (self.log, self.configuration) = (log, configuration)
+        self.log = log
+        self.configuration = configuration
         for file in queries { file.checkEncoding(&self.log, comments: file.sqlComments) }
         if let file = configuration {
             file.checkEncoding(&self.log) { file.lines.filter { file.words(in: $0).first?.text.first == "#" } }
@@ -91,7 +92,8 @@ package struct QueryGeneration: Sendable {
         runner.accepted = settings.accepted
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
-        (self.log, database.computesRows) = (log, false)
+        self.log = log
+        database.computesRows = false
         return hasSchema && !log.hasErrors ? runner : nil
     }
 

@@ -68,7 +68,8 @@ private struct KnownType {
     init?(_ type: Any.Type) {
         let wrapped = (type as? any OptionalType.Type)?.wrapped
         guard let (_, classes) = Self.all.first(where: { $0.0.contains { $0 == wrapped ?? type } }) else { return nil }
-        (self.classes, self.isOptional) = (classes, wrapped != nil)
+        self.classes = classes
+        self.isOptional = wrapped != nil
     }
 
     /// Returns `true` if the function receives the values of a declared argument. Otherwise, NULL becomes its result.

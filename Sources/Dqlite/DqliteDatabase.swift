@@ -51,7 +51,9 @@ public final class DqliteDatabase: Service {
         let node = DqliteNode(configuration: configuration.node, logger: logger)
         let members = [configuration.node.advertisedAddress ?? configuration.node.address] + configuration.node.seeds
         var client = configuration.client
-        (client.seeds, client.database, client.callTimeout) = (members, name, configuration.callTimeout)
+        client.seeds = members
+        client.database = name
+        client.callTimeout = configuration.callTimeout
         client.connection.dial = client.connection.dial ?? configuration.node.dial
         client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
         let newest = node.newestIndex
@@ -92,17 +94,27 @@ public final class DqliteDatabase: Service {
 
     /// Creates another database on the node of `other`, with a client that has opened it.
     private init(_ name: String, on other: DqliteDatabase, opened client: DqliteClient) {
-        (self.client, self.readiness, self.name) = (client, Readiness(), name)
-        (self.configuration, self.node, self.runsNode) = (other.configuration, other.node, false)
-        (self.migrations, self.logger) = (DqliteMigrations([]), other.logger)
+        self.client = client
+        self.readiness = Readiness()
+        self.name = name
+        self.configuration = other.configuration
+        self.node = other.node
+        self.runsNode = false
+        self.migrations = DqliteMigrations([])
+        self.logger = other.logger
         self.readiness.succeed(())
     }
 
     /// Creates a view of a database, which cannot run.
     private init(_ other: DqliteDatabase, client: DqliteClient) {
-        (self.client, self.readiness, self.name) = (client, other.readiness, other.name)
-        (self.configuration, self.node, self.runsNode) = (other.configuration, other.node, false)
-        (self.migrations, self.logger) = (other.migrations, other.logger)
+        self.client = client
+        self.readiness = other.readiness
+        self.name = other.name
+        self.configuration = other.configuration
+        self.node = other.node
+        self.runsNode = false
+        self.migrations = other.migrations
+        self.logger = other.logger
         self.wasRun.store(true, ordering: .relaxed)
     }
 

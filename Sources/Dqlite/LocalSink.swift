@@ -19,7 +19,10 @@ final class LocalSink: SessionSink {
     private let state = Mutex(State())
 
     init(session: ClientSession, slot: RequestScheduler.Slot, maximumRowSize: Int, transport: LocalTransport) {
-        (self.session, self.slot, self.partLimit, self.transport) = (session, slot, maximumRowSize, transport)
+        self.session = session
+        self.slot = slot
+        self.partLimit = maximumRowSize
+        self.transport = transport
     }
 
     func result(_ response: ResultResponse) { self.transport.end(in: self.slot, with: .result(response)) }

@@ -51,9 +51,13 @@ final class LocalTransport: LinkTransport {
     init(caller: Caller, limits: ConnectionLimits) {
         // The client has its own limits.
         var unlimited = DqliteNodeConfiguration.Limits()
-        (unlimited.requestsPerConnection, unlimited.requestBytesPerConnection) = (.max, .max)
-        (unlimited.sessionsPerConnection, unlimited.statelessRequestsPerConnection) = (.max, .max)
-        (self.caller, self.limits, self.closePromise) = (caller, limits, caller.eventLoop.makePromise())
+        unlimited.requestsPerConnection = .max
+        unlimited.requestBytesPerConnection = .max
+        unlimited.sessionsPerConnection = .max
+        unlimited.statelessRequestsPerConnection = .max
+        self.caller = caller
+        self.limits = limits
+        self.closePromise = caller.eventLoop.makePromise()
         self.state = Mutex(State(scheduler: RequestScheduler(limits: unlimited)))
         self.sessions = Mutex(Sessions(slots: SlotSessions(caller: caller)))
         caller.localLinks.add(ObjectIdentifier(self)) { [weak self] in
@@ -116,7 +120,8 @@ final class LocalTransport: LinkTransport {
         let waiting = self.state.withLock { state -> Job? in
             if case .fail(let job) = state.scheduler.withdraw(id) { return job }
             guard var call = state.calls[id] else { return nil }
-            (call.isStopped, call.isPaused) = (true, false)
+            call.isStopped = true
+            call.isPaused = false
             state.calls[id] = call
             call.session?.interrupt()
             return nil
@@ -269,7 +274,9 @@ final class LocalTransport: LinkTransport {
         let part = ResultPart(body: body, wireSize: body.readableBytes)
         let running = self.state.withLock { state -> (Job, Call)? in
             guard let job = state.scheduler.job(in: sink.slot), var call = state.calls[job.id] else { return nil }
-            (call.session, call.hasPart, call.unread) = (sink.session, true, call.unread + body.readableBytes)
+            call.session = sink.session
+            call.hasPart = true
+            call.unread = call.unread + body.readableBytes
             call.isPaused = !isLast && !call.isStopped && call.unread >= self.limits.resultWindow
             state.calls[job.id] = call
             return (job, call)

@@ -20,7 +20,8 @@
         let key: Certificate.PrivateKey
 
         init(certificate: Certificate, key: Certificate.PrivateKey) {
-            (self.certificate, self.key) = (certificate, key)
+            self.certificate = certificate
+            self.key = key
         }
 
         /// Creates an authority. Its name is unique, so that errors and rotations can tell authorities apart.

@@ -17,7 +17,8 @@
         private let report: (String) -> Void
 
         package init(path: String, report: @escaping (String) -> Void) {
-            (self.path, self.report) = (path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path, report)
+            self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
+            self.report = report
         }
 
         /// Issues certificates, and first creates the directory and the authority if they do not exist.

@@ -19,7 +19,8 @@
         var isNode: Bool { !self.hosts.isEmpty }
 
         package init(client name: String) throws(CertificateRefusal) {
-            (self.name, self.hosts) = (try Self.checked(name), [])
+            self.name = try Self.checked(name)
+            self.hosts = []
         }
 
         /// - Parameter lists: Hosts or addresses, separated by commas, semicolons, or spaces.
@@ -41,7 +42,8 @@
                 if !hosts.contains(name) { hosts.append(name) }
             }
             guard !hosts.isEmpty else { throw CertificateRefusal("the list of the nodes' hosts is empty") }
-            (self.name, self.hosts) = (try Self.checked(name), hosts)
+            self.name = try Self.checked(name)
+            self.hosts = hosts
         }
 
         private static func isPlain(_ character: Character, or others: String) -> Bool {

@@ -282,7 +282,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     func at(file: String, line: Int, sql: String? = nil) -> DqliteError {
         self.changed { content in
             content.sql = sql ?? content.sql
-            (content.file, content.line) = (file, line)
+            content.file = file
+            content.line = line
         }
     }
 

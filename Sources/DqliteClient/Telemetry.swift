@@ -25,7 +25,8 @@ final class Telemetry: Sendable {
     init?() {
         let (tracer, factory) = (InstrumentationSystem.tracer, MetricsSystem.factory)
         if tracer is NoOpTracer, factory is NOOPMetricsHandler { return nil }
-        (self.tracer, self.factory) = (tracer is NoOpTracer ? nil : tracer, factory)
+        self.tracer = tracer is NoOpTracer ? nil : tracer
+        self.factory = factory
         self.operationDuration = Timer(
             label: "db.client.operation.duration", dimensions: [("db.system.name", "sqlite")], factory: factory)
         self.metrics = Dictionary(

@@ -120,7 +120,8 @@ extension DqliteAddress {
     /// Asks the node at this address for the leader, on a new connection.
     func askForLeader(_ configuration: DqliteConnectionConfiguration) async -> Result<DqliteServer?, DqliteError> {
         var configuration = configuration
-        (configuration.connectTimeout, configuration.callTimeout) = (.seconds(2), .seconds(2))
+        configuration.connectTimeout = .seconds(2)
+        configuration.callTimeout = .seconds(2)
         let logger = Logger(label: "dqlite") { _ in SwiftLogNoOpLogHandler() }
         var connection: DqliteConnection?
         let result: Result<DqliteServer?, DqliteError>

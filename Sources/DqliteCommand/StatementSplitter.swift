@@ -10,7 +10,8 @@ struct ScriptStatement {
     let keyword: String
 
     init(_ text: String, line: Int) {
-        (self.text, self.line) = (text, line)
+        self.text = text
+        self.line = line
         self.keyword = Self.keyword(of: text.utf8)
     }
 

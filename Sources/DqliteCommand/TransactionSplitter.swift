@@ -64,5 +64,8 @@ struct TransactionSplitter {
         }
     }
 
-    mutating func noteSplit(after statement: ScriptStatement) { (self.size, self.committedLine) = (0, statement.line) }
+    mutating func noteSplit(after statement: ScriptStatement) {
+        self.size = 0
+        self.committedLine = statement.line
+    }
 }

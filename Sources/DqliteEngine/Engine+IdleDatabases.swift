@@ -75,11 +75,13 @@ extension Engine {
     /// Notes which databases were used since the last sweep, and returns all, the most recently used first.
     private func databasesByUse(now: Instant) -> [OpenDatabase] {
         let open: [OpenDatabase] = self.state.withLock { state in
-            (state.openings, state.growth) = (0, 0)
+            state.openings = 0
+            state.growth = 0
             guard state.closeReason == nil, state.databases.count > 1 else { return [] }
             for position in state.databases.values.indices
             where state.databases.values[position].database.wasUsed.exchange(false, ordering: .relaxed) {
-                (state.databases.values[position].lastSeen, state.databases.values[position].isSurplus) = (now, false)
+                state.databases.values[position].lastSeen = now
+                state.databases.values[position].isSurplus = false
                 state.databases.values[position].isResting = false
             }
             return state.databases.values.filter { !$0.isRestoring }
@@ -156,7 +158,10 @@ final class Sweeper: AlarmTarget, Job {
     private let clock: AlarmClock
     private let pool: WorkerPool
 
-    init(clock: AlarmClock, pool: WorkerPool) { (self.clock, self.pool) = (clock, pool) }
+    init(clock: AlarmClock, pool: WorkerPool) {
+        self.clock = clock
+        self.pool = pool
+    }
 
     func request(atOnce: Bool = false) {
         if atOnce {

@@ -80,7 +80,8 @@ package final class Engine: Sendable {
         }
 
         mutating func record(_ progress: CheckpointProgress?, of key: DatabaseKey) {
-            (self.checkpoints[key], self.closedSizes[key]) = (progress, nil)
+            self.checkpoints[key] = progress
+            self.closedSizes[key] = nil
             if progress?.needsFile == false { self.emptyKeys.insert(key) } else { self.emptyKeys.remove(key) }
         }
 

@@ -104,7 +104,8 @@ struct SpaceAccount: Sendable {
         var targets: [DatabaseKey: Int] = [:]
         for entry in self.entries { targets[entry.database] = max(targets[entry.database] ?? 0, entry.target ?? 0) }
         for (key, var file) in self.files {
-            (file.size, file.stored) = (size(key), targets[key] ?? 0)
+            file.size = size(key)
+            file.stored = targets[key] ?? 0
             self[key] = file.owed > 0 || targets[key] != nil ? file : nil
         }
     }

@@ -14,7 +14,8 @@ package final class SpaceLedger: Sendable {
         private let size: Mutex<Int>
 
         fileprivate init(_ size: Int, isForLog: Bool = false, in ledger: SpaceLedger) {
-            (self.ledger, self.isForLog) = (ledger, isForLog)
+            self.ledger = ledger
+            self.isForLog = isForLog
             self.size = Mutex(size)
         }
 
@@ -102,7 +103,9 @@ package final class SpaceLedger: Sendable {
 
     /// - Parameter directory: The directory of the database files.
     init(directory: String, memoryPages: Int, node: Node) {
-        (self.directory, self.memoryPages, self.node) = (directory, memoryPages, node)
+        self.directory = directory
+        self.memoryPages = memoryPages
+        self.node = node
     }
 
     /// The space by which database files can grow now, or `nil` if it is not known. Does not block.
@@ -253,7 +256,8 @@ package final class SpaceLedger: Sendable {
         state.updateFiles(self.size(of:))
         let needed = state.unfinishedGroups.values.min()
         let before = self.node.log(needed)
-        (state.free, state.measured) = (self.node.freeSpace(), self.node.now())
+        state.free = self.node.freeSpace()
+        state.measured = self.node.now()
         let after = self.node.log(needed)
         state.log = LogFootprint(
             claim: max(before.claim, after.claim), surplus: min(before.surplus, after.surplus),

@@ -18,7 +18,8 @@ package struct DiskSpace: Equatable, Sendable {
             let (product, overflows) = count.multipliedReportingOverflow(by: blockSize)
             return overflows ? .max : Int(clamping: product)
         }
-        (self.size, self.free) = (bytes(blocks), bytes(freeBlocks))
+        self.size = bytes(blocks)
+        self.free = bytes(freeBlocks)
         if self.size == 0 { return nil }
     }
 

@@ -21,7 +21,9 @@ package struct FileError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// - Parameter reason: The description of the error, or `nil` for that of the system.
     package init(_ operation: Operation, file: String, code: CInt, reason: String? = nil) {
-        (self.operation, self.file, self.code) = (operation, file, code)
+        self.operation = operation
+        self.file = file
+        self.code = code
         self.reason = reason ?? String(cString: strerror(code))
     }
 

@@ -50,8 +50,11 @@ package struct FileStatus: Sendable {
         #else
             let time = status.st_mtim
         #endif
-        (self.size, self.modified) = (Int(status.st_size), (time.tv_sec, time.tv_nsec))
-        (self.device, self.inode, self.owner) = (status.st_dev, status.st_ino, status.st_uid)
+        self.size = Int(status.st_size)
+        self.modified = (time.tv_sec, time.tv_nsec)
+        self.device = status.st_dev
+        self.inode = status.st_ino
+        self.owner = status.st_uid
     }
 
     package func isOnSameDisk(as other: FileStatus) -> Bool { self.device == other.device }

@@ -49,7 +49,10 @@ package final class OpenFile: Sendable {
     }
 
     /// Takes over a descriptor.
-    package init(descriptor: CInt, path: String) { (self.descriptor, self.path) = (descriptor, path) }
+    package init(descriptor: CInt, path: String) {
+        self.descriptor = descriptor
+        self.path = path
+    }
 
     deinit { close(self.descriptor) }
 

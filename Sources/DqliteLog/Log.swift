@@ -299,7 +299,10 @@ package final class Log: Sendable {
 
     /// Sets a function that returns whether the log may take this many bytes of the disk. The log's thread calls it.
     package func limitAllocations(_ mayAllocate: @escaping @Sendable (Int) -> Bool) {
-        self.state.withLock { ($0.mayAllocate, $0.machine.awaitsAllocationLimit) = (mayAllocate, false) }
+        self.state.withLock {
+            $0.mayAllocate = mayAllocate
+            $0.machine.awaitsAllocationLimit = false
+        }
         self.state.wake()
     }
 

@@ -29,7 +29,8 @@ package final class LogDirectory: LogFileSystem {
     package init(_ path: String, archive: String? = nil) throws(FileError) {
         self.directory = try Self.openDirectory(path)
         self.archive = try archive.map { (path) throws(FileError) in try LogArchive(path) }
-        (self.absolutePath, self.mode) = ((try? Files.resolved(path)) ?? path, .write)
+        self.absolutePath = (try? Files.resolved(path)) ?? path
+        self.mode = .write
         let lock = try OpenFile.existing("lock", .write, in: self.directory)
         self.lock = if let lock { lock } else { try OpenFile("lock", .create, in: self.directory) }
         try self.lock?.lock()
@@ -39,7 +40,9 @@ package final class LogDirectory: LogFileSystem {
     /// this object exists.
     init(reading path: String) throws(FileError) {
         self.directory = try OpenFile(path, .directory)
-        (self.absolutePath, self.mode, self.archive) = ((try? Files.resolved(path)) ?? path, [], nil)
+        self.absolutePath = (try? Files.resolved(path)) ?? path
+        self.mode = []
+        self.archive = nil
         self.lock = try OpenFile.existing("lock", in: self.directory)
         try self.lock?.lock(shared: true)
     }

@@ -283,7 +283,9 @@ struct LogMachine: Sendable {
     /// - Returns: `true` if there is a new action.
     mutating func releaseSpare() -> Bool {
         guard self.spareSize > 0, self.segments.count > 1 else { return false }
-        (self.spare, self.removesSpare, self.cannotPrepareAhead) = (.none, true, true)
+        self.spare = .none
+        self.removesSpare = true
+        self.cannotPrepareAhead = true
         return true
     }
 

@@ -49,7 +49,9 @@ package struct LogRemains: Sendable {
             directory = try LogDirectory(reading: path)
         } catch {
             guard error.isDamage else { throw .failed(error) }
-            (self.problems, self.hasStart, self.hasEnd) = ([LogError(reading: error)], false, false)
+            self.problems = [LogError(reading: error)]
+            self.hasStart = false
+            self.hasEnd = false
             return
         }
         try self.read(directory)
@@ -156,7 +158,8 @@ package struct LogRemains: Sendable {
                     self.lost(before: record.header.sequence, in: segment.name, at: end)
                 }
                 self.apply(effect, segment: segment.number, offset: offset)
-                (self.lastRecord, end) = (record.header.sequence, cursor.offset)
+                self.lastRecord = record.header.sequence
+                end = cursor.offset
                 self.segments[segment.number] = (segment.file, end)
             }
             if segment.header != nil { self.segments[segment.number] = (segment.file, end) }

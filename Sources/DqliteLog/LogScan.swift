@@ -37,7 +37,10 @@ struct LogScan: Sendable {
         self.goal = goal
         var rest = max(1, maximumSize)
         for part in parts where part.segment >= self.segment && part.segment <= goal.segment {
-            if part.segment > self.segment { (self.segment, self.offset) = (part.segment, 0) }
+            if part.segment > self.segment {
+                self.segment = part.segment
+                self.offset = 0
+            }
             if self.offset == 0 { try self.verifyHeader(of: part, logID: logID) }
             let end = part.segment == goal.segment ? min(goal.end, part.end) : part.end
             while self.offset < end {
@@ -54,7 +57,8 @@ struct LogScan: Sendable {
         guard let header, header.sequence == part.segment, header.logID == logID else {
             throw self.damage("the header is invalid")
         }
-        (self.offset, self.nextRecord) = (Segment.headerSize, header.firstRecord)
+        self.offset = Segment.headerSize
+        self.nextRecord = header.firstRecord
     }
 
     /// Verifies the next record, and the following ones within `size` bytes. Returns their size.
@@ -72,7 +76,8 @@ struct LogScan: Sendable {
             return end
         }
         guard verified > 0 else { throw self.damage("record \(sequence) is invalid, but was synced") }
-        (self.offset, self.nextRecord) = (self.offset + verified, sequence)
+        self.offset = self.offset + verified
+        self.nextRecord = sequence
         return verified
     }
 

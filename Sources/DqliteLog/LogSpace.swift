@@ -5,5 +5,8 @@ package struct LogSpace: Equatable, Sendable {
     /// Why the last allocation has failed, or `nil` if it has succeeded.
     package var failure: LogError?
 
-    package init(room: Int, failure: LogError? = nil) { (self.room, self.failure) = (room, failure) }
+    package init(room: Int, failure: LogError? = nil) {
+        self.room = room
+        self.failure = failure
+    }
 }

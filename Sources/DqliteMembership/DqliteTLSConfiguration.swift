@@ -21,7 +21,10 @@ public struct DqliteTLSConfiguration: Hashable, Sendable {
     package var acceptsEveryNode = false
 
     public init(certificate: String, key: String, ca: String, serverName: String? = nil) {
-        (self.certificate, self.key, self.ca, self.serverName) = (certificate, key, ca, serverName)
+        self.certificate = certificate
+        self.key = key
+        self.ca = ca
+        self.serverName = serverName
     }
 
     /// Returns a configuration that knows the addresses that the program has named, unless it already knows some.

@@ -28,7 +28,9 @@ extension StatusRequest: FormerClusterRequest {
 
 extension VerifyRequest: FormerClusterRequest {
     package func select(in request: inout ClusterRequest) {
-        (request.reportsCopy, request.copyIndex, request.readsPages) = (true, self.index, self.readsPages)
+        request.reportsCopy = true
+        request.copyIndex = self.index
+        request.readsPages = self.readsPages
     }
 
     /// The servers are useful even without a report, so the response of a node that cannot verify has an empty one.
@@ -88,7 +90,9 @@ extension Response.AnyBody {
         switch self {
         case .status(let status): servers.reports = [status.report]
         case .verify(let verify): servers.copies = [verify.copy]
-        case .listDatabases(let list): (servers.listsDatabases, servers.databases) = (true, list.names)
+        case .listDatabases(let list):
+            servers.listsDatabases = true
+            servers.databases = list.names
         case .raiseVersion(let raised): servers.version = raised.version
         case .empty: servers.acceptsUpload = true
         default: return self
@@ -103,7 +107,9 @@ extension Request {
         guard self.resolveAfter != 0 else { return }
         let write = ResolveRequest(
             session: self.exactlyOnceSession, sequence: self.exactlyOnceSequence, after: self.resolveAfter)
-        (self.exactlyOnceSession, self.exactlyOnceSequence, self.resolveAfter) = (0, 0, 0)
+        self.exactlyOnceSession = 0
+        self.exactlyOnceSequence = 0
+        self.resolveAfter = 0
         self.anyBody = forRows ? .resolveRows(ResolveRowsRequest(write: write)) : .resolve(write)
     }
 }
@@ -114,13 +120,20 @@ extension RequestHeader {
     package mutating func becomeStatement(for body: Request.AnyBody) -> Bool {
         var write: ResolveRequest?
         switch body {
-        case .resolve(let resolve): (self.anyKind, write) = (.execSQL, resolve)
-        case .resolveRows(let resolve): (self.anyKind, write) = (.querySQL, resolve.write)
-        case .awaitChange: (self.anyKind, self.awaitsChange) = (.execSQL, true)
+        case .resolve(let resolve):
+            self.anyKind = .execSQL
+            write = resolve
+        case .resolveRows(let resolve):
+            self.anyKind = .querySQL
+            write = resolve.write
+        case .awaitChange:
+            self.anyKind = .execSQL
+            self.awaitsChange = true
         default: return false
         }
         guard let write else { return true }
-        (self.exactlyOnceSession, self.exactlyOnceSequence) = (write.session, write.sequence)
+        self.exactlyOnceSession = write.session
+        self.exactlyOnceSequence = write.sequence
         self.resolveAfter = max(1, write.after)
         return true
     }

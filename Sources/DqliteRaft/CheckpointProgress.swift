@@ -20,7 +20,8 @@ package struct CheckpointProgress: Hashable, Sendable {
 
     package init(intent: LogIndex, done: LogIndex, needsFile: Bool = false, digest: UInt64, definitions: [UInt8] = []) {
         self.init(intent: intent, done: done, needsFile: needsFile)
-        (self.digest, self.definitions) = (digest, definitions)
+        self.digest = digest
+        self.definitions = definitions
     }
 
     /// Stands for the digest of a database of which the node has no good copy. No file has it, because digests are odd.
@@ -36,13 +37,20 @@ package struct CheckpointProgress: Hashable, Sendable {
 
     /// Records that a checkpoint is about to write pages of entries up to `index`.
     package mutating func begin(through index: LogIndex, digest: UInt64, definitions: [UInt8] = []) {
-        if index > self.intent { (self.intent, self.digest, self.definitions) = (index, digest, definitions) }
+        if index > self.intent {
+            self.intent = index
+            self.digest = digest
+            self.definitions = definitions
+        }
     }
 
     /// Records that the file is synced and contains all entries up to `index`.
     package mutating func end(at index: LogIndex, needsFile: Bool, digest: UInt64) {
         self.needsFile = needsFile
         self.done = max(self.done, index)
-        if index >= self.intent { (self.intent, self.digest) = (index, digest) }
+        if index >= self.intent {
+            self.intent = index
+            self.digest = digest
+        }
     }
 }

@@ -72,7 +72,8 @@ extension Configuration {
             var server = Server(
                 id: id, address: address, role: role, directory: directory == 0 ? nil : DirectoryID(rawValue: directory)
             )
-            (server.awaitsVote, server.isAutomatic) = (flag & 1 != 0, flag & 2 != 0)
+            server.awaitsVote = flag & 1 != 0
+            server.isAutomatic = flag & 2 != 0
             if flag & 4 != 0 { moved.append(servers.count) }
             servers.append(server)
         }

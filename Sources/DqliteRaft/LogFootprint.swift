@@ -11,6 +11,9 @@ package struct LogFootprint: Hashable, Sendable {
     package var isAllocating = false
 
     package init(claim: Int = 0, surplus: Int = 0, canShrink: Bool = false, isAllocating: Bool = false) {
-        (self.claim, self.surplus, self.canShrink, self.isAllocating) = (claim, surplus, canShrink, isAllocating)
+        self.claim = claim
+        self.surplus = surplus
+        self.canShrink = canShrink
+        self.isAllocating = isAllocating
     }
 }

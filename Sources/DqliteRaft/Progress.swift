@@ -81,7 +81,8 @@ struct Progress: Sendable {
     var leaseEnd: MonotonicInstant? { self.acknowledgedRoundStart.map { $0 + self.leaseDuration } }
 
     mutating func note(leaseGap gap: Duration) {
-        (self.leaseGap, self.latestLeaseGap) = (max(gap, self.leaseGap ?? .zero), gap)
+        self.leaseGap = max(gap, self.leaseGap ?? .zero)
+        self.latestLeaseGap = gap
     }
 
     /// Lets a single slow round count less with each heartbeat.

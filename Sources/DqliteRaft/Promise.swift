@@ -8,10 +8,14 @@ struct Promise: Sendable {
     private var unstarted: Duration?
 
     /// Creates the promise of a node that starts.
-    init(_ duration: Duration, now: MonotonicInstant) { (self.duration, self.end) = (duration, now + duration) }
+    init(_ duration: Duration, now: MonotonicInstant) {
+        self.duration = duration
+        self.end = now + duration
+    }
 
     mutating func renew(for duration: Duration) {
-        (self.duration, self.unstarted) = (duration, max(duration, self.unstarted ?? .zero))
+        self.duration = duration
+        self.unstarted = max(duration, self.unstarted ?? .zero)
     }
 
     /// - Parameter now: A time after the arrival of all rounds so far.

@@ -101,7 +101,8 @@ extension Raft {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait
                 report.urges = self.urges(self.outbox[position].to)
             } else {
-                (report.repair, report.urges) = (.unsupported, false)
+                report.repair = .unsupported
+                report.urges = false
             }
             self.outbox[position].message.report = report
         }

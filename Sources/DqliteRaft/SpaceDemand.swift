@@ -9,6 +9,8 @@ package struct SpaceDemand: Hashable, Sendable {
     package var isLarge = false
 
     package init(entry: Int = 0, total: Int = 0, isLarge: Bool = false) {
-        (self.entry, self.total, self.isLarge) = (entry, max(entry, total), isLarge)
+        self.entry = entry
+        self.total = max(entry, total)
+        self.isLarge = isLarge
     }
 }

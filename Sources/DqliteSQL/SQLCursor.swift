@@ -26,10 +26,13 @@ package struct SQLCursor: Hashable, Sendable {
         guard self.position < sql.count else { return nil }
         let token = SQLToken(at: self.position, in: sql, searched: self.searched)
         guard token.range.upperBound < sql.count || token.kind == .semicolon || isComplete else {
-            (self.tail, self.searched) = (token, token.isClosed ? 0 : sql.count)
+            self.tail = token
+            self.searched = token.isClosed ? 0 : sql.count
             return nil
         }
-        (self.position, self.tail, self.searched) = (token.range.upperBound, nil, 0)
+        self.position = token.range.upperBound
+        self.tail = nil
+        self.searched = 0
         return token
     }
 
@@ -40,6 +43,7 @@ package struct SQLCursor: Hashable, Sendable {
 
     /// Continues after the text has lost bytes before ``position``.
     package mutating func dropFirst(_ count: Int) {
-        (self.position, self.searched) = (self.position - count, self.searched - count)
+        self.position = self.position - count
+        self.searched = self.searched - count
     }
 }

@@ -37,7 +37,8 @@ package struct SQLStatements: Sequence, IteratorProtocol {
     private var tokens: SQLTokens
 
     package init(_ sql: UnsafeRawBufferPointer, from start: Int = 0) {
-        (self.sql, self.tokens) = (sql, SQLTokens(sql, from: start))
+        self.sql = sql
+        self.tokens = SQLTokens(sql, from: start)
     }
 
     package mutating func next() -> Statement? {

@@ -31,7 +31,8 @@ package struct SQLToken: Hashable, Sendable {
     package init(at start: Int, in sql: UnsafeRawBufferPointer, searched: Int = 0) {
         var reader = Reader(sql: sql, position: start + 1, searched: searched)
         self.kind = reader.rest(after: sql[start])
-        (self.range, self.isClosed) = (start..<reader.position, reader.isClosed)
+        self.range = start..<reader.position
+        self.isClosed = reader.isClosed
     }
 
     /// Returns `true` if the token is this keyword, which must be in uppercase.
@@ -188,7 +189,9 @@ package struct SQLTokens: Sequence, IteratorProtocol {
     private var position: Int
 
     package init(_ sql: UnsafeRawBufferPointer, from start: Int = 0, includingComments: Bool = false) {
-        (self.sql, self.position, self.includesComments) = (sql, start, includingComments)
+        self.sql = sql
+        self.position = start
+        self.includesComments = includingComments
     }
 
     package mutating func next() -> SQLToken? {

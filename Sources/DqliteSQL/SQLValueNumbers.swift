@@ -15,7 +15,10 @@ struct SQLValueNumbers {
         if self.followsCreate { self.isVirtualTable = token.isWord("VIRTUAL", in: sql) }
         self.followsCreate = token.isWord("CREATE", in: sql)
         if token.kind == .semicolon {
-            (self.earlier, self.highest, self.names, self.isVirtualTable) = (self.count, 0, [:], false)
+            self.earlier = self.count
+            self.highest = 0
+            self.names = [:]
+            self.isVirtualTable = false
         }
         guard token.kind == .parameter, !self.isVirtualTable else { return nil }
         var number: Int = self.highest + 1

@@ -18,7 +18,9 @@ public struct DqliteSQLiteServerStore: DqliteServerStore {
     public init(path: String, table: String = "servers", column: String = "address") {
         // Unlike a name in double quotes, SQLite never takes this form for text.
         func quoted(_ name: String) -> String { "`" + name.replacing("`", with: "``") + "`" }
-        (self.path, self.table, self.column) = (path, quoted(table), quoted(column))
+        self.path = path
+        self.table = quoted(table)
+        self.column = quoted(column)
     }
 
     /// - Throws: ``DqliteServerStoreError``.

@@ -131,7 +131,9 @@ private final class Valve: ChannelDuplexHandler {
     private var written: [(ByteBuffer, EventLoopPromise<Void>?)] = []
 
     init(network: ClusterNetwork, owner: UInt64, target: UInt64?) {
-        (self.network, self.owner, self.target) = (network, owner, target)
+        self.network = network
+        self.owner = owner
+        self.target = target
     }
 
     /// Closes the valve if the connection is interrupted, and returns whether it is closed.
@@ -171,7 +173,8 @@ private final class Valve: ChannelDuplexHandler {
         self.isClosed = false
         if self.holdsBack() { return }
         let (received, written) = (self.received, self.written)
-        (self.received, self.written) = ([], [])
+        self.received = []
+        self.written = []
         for (bytes, promise) in written { context.write(self.wrapOutboundOut(bytes), promise: promise) }
         context.flush()
         for bytes in received { context.fireChannelRead(self.wrapInboundOut(bytes)) }

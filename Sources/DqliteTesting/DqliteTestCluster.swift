@@ -277,7 +277,10 @@ public final class DqliteTestCluster: Sendable {
             throw error
         }
         self.network.setAddress(id, bound)
-        self.state.withLock { ($0.nodes[id], $0.databases[id]) = ((node, group, task, bound), copy?.database) }
+        self.state.withLock {
+            $0.nodes[id] = (node, group, task, bound)
+            $0.databases[id] = copy?.database
+        }
     }
 
     /// Returns a host on which only one node listens. Otherwise, another program could take the node's port while the

@@ -28,7 +28,9 @@ final class TestProgram: Sendable {
         migrations: DqliteMigrations, configure: @escaping @Sendable (inout DqliteConfiguration) -> Void,
         work: @escaping @Sendable (DqliteDatabase) async throws -> Void
     ) {
-        (self.migrations, self.configure, self.work) = (migrations, configure, work)
+        self.migrations = migrations
+        self.configure = configure
+        self.work = work
     }
 
     /// The first error of the work on a copy that was not killed, or `nil` if there is none.

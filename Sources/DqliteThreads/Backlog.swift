@@ -71,7 +71,8 @@ package struct Backlog: Sendable {
             let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
             self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
         }
-        (self.grants, self.lastGrant) = (self.grants + 1, now)
+        self.grants = self.grants + 1
+        self.lastGrant = now
         guard self.overload != nil, now >= self.nextSearch else { return false }
         self.nextSearch = now + Self.searchInterval(for: others)
         return true
@@ -102,7 +103,8 @@ package struct Backlog: Sendable {
         guard let overload, now >= self.trial.next else { return }
         let (shortest, longest) = (overload.timeout * 2, overload.timeout * 10)
         let interval = now > self.trial.next + longest ? shortest : min(self.trial.interval * 2, longest)
-        (self.overload, self.trial) = (nil, (now + interval, interval))
+        self.overload = nil
+        self.trial = (now + interval, interval)
     }
 
     /// Returns `true` while the queue refuses the calls that have waited too long.

@@ -18,7 +18,10 @@ package struct Connector: Sendable {
 
     /// - Parameter timeout: The time limit for `dial`. Without it, the limit for finding the addresses of a host, and
     ///   then again for connecting.
-    package init(timeout: TimeAmount, dial: Dial? = nil) { (self.timeout, self.dial) = (timeout, dial) }
+    package init(timeout: TimeAmount, dial: Dial? = nil) {
+        self.timeout = timeout
+        self.dial = dial
+    }
 
     /// Connects a node to another one, at an address of the form `HOST:PORT`.
     package static let dialPeer: Dial = { text, eventLoop in

@@ -102,7 +102,8 @@ package final class HostResolver: Sendable {
             self.finish(name, Result { try lookup(name) })
         }
         guard isStarted else { return nil }
-        (host.began, host.isRunning) = (.now(), true)
+        host.began = .now()
+        host.isRunning = true
         state.hosts[name] = host
         return host
     }

@@ -59,7 +59,10 @@ public struct DqliteBindings: Hashable, Sendable {
     ///
     /// - Parameter problem: A longer form of `reason` that may contain values.
     package mutating func note(_ reason: String, withData problem: String? = nil) {
-        if self.problem == nil { (self.reason, self.problem) = (reason, problem ?? reason) }
+        if self.problem == nil {
+            self.reason = reason
+            self.problem = problem ?? reason
+        }
     }
 
     /// Records that SQLite cannot store the value of the next parameter. The statement fails with

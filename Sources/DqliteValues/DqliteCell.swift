@@ -105,7 +105,9 @@ public final class DqliteColumns: Sendable {
     package let reorderedRecord: Mutex<(type: ObjectIdentifier, indexes: [Int])?> = Mutex(nil)
 
     package init(names: [String], declaredTypes: [String]? = nil, sql: String? = nil) {
-        (self.names, self.declaredTypes, self.sql) = (names, declaredTypes, sql)
+        self.names = names
+        self.declaredTypes = declaredTypes
+        self.sql = sql
     }
 
     /// The number of columns.

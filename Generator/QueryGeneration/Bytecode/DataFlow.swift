@@ -19,7 +19,10 @@ final class Sources: Sendable {
 
     static let missing = Sources([], canBeMissing: true)
 
-    init(_ all: Set<Source>, canBeMissing: Bool = false) { (self.all, self.canBeMissing) = (all, canBeMissing) }
+    init(_ all: Set<Source>, canBeMissing: Bool = false) {
+        self.all = all
+        self.canBeMissing = canBeMissing
+    }
 
     /// Returns the sources of both values, and `first` itself if `second` adds nothing.
     static func union(_ first: Sources?, _ second: Sources?) -> Sources? {

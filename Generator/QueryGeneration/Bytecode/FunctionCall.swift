@@ -148,9 +148,8 @@ extension Interpreter {
             accumulator.isStepped = true
             if instruction.p5 > 0 {
                 let argument = self.read(p2, state)
-                (accumulator.inputs, accumulator.isJSON) = (
-                    accumulator.inputs | argument.classes, accumulator.isJSON || argument.isJSON
-                )
+                accumulator.inputs = accumulator.inputs | argument.classes
+                accumulator.isJSON = accumulator.isJSON || argument.isJSON
                 accumulator.origin = accumulator.origin.joined(with: argument.origin, in: self.schema)
             }
             self.write(p3, accumulator, &state)

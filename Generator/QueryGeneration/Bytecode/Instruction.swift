@@ -38,6 +38,7 @@ struct Instruction {
         guard self.opcode == .real || self.opcode == .int64, self.p4.isEmpty else { return }
         let bits = UInt64(truncatingIfNeeded: self.p3) << 32 | UInt64(UInt32(truncatingIfNeeded: self.p1))
         self.p4 = self.opcode == .real ? "\(Double(bitPattern: bits))" : "\(Int64(bitPattern: bits))"
-        (self.p1, self.p3) = (0, 0)
+        self.p1 = 0
+        self.p3 = 0
     }
 }

@@ -28,7 +28,10 @@ struct ChildrenCheck {
     /// The most arguments that a function can have in every version of SQLite.
     private static let maximumArguments = 127
 
-    init(_ source: Catalog, _ settings: Configuration) { (self.source, self.settings) = (source, settings) }
+    init(_ source: Catalog, _ settings: Configuration) {
+        self.source = source
+        self.settings = settings
+    }
 
     mutating func add(_ function: QueryFunction, of query: Query, _ flow: DataFlow) {
         if let name = function.rowType, !function.sharesRowType {

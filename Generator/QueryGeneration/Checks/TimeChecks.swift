@@ -14,7 +14,9 @@ struct TimeChecks {
     ]
 
     init(_ statement: TracedStatement, _ scratch: Database) {
-        (self.statement, self.scratch, self.samples) = (statement, scratch, TimeSamples(statement, scratch))
+        self.statement = statement
+        self.scratch = scratch
+        self.samples = TimeSamples(statement, scratch)
     }
 
     var findings: [Mistake] {

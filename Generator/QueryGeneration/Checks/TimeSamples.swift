@@ -55,7 +55,10 @@ final class TimeSamples {
     private let scratch: Database
     private var known: [Source: Sample?] = [:]
 
-    init(_ statement: TracedStatement, _ scratch: Database) { (self.statement, self.scratch) = (statement, scratch) }
+    init(_ statement: TracedStatement, _ scratch: Database) {
+        self.statement = statement
+        self.scratch = scratch
+    }
 
     /// Returns an example, or `nil` if the value depends on something that the build does not know.
     func sample(of source: Source) -> Sample? {

@@ -31,8 +31,12 @@ struct TracedStatement {
         let flow: DataFlow? = catalog.database
             .analysisWithoutChecks(of: BoundSQL(text, values: numbers.values).numbered(), catalog.schema)?
             .flow(parameters: fields)
-        (self.query, self.function, self.schema, self.tokens) = (query, function, catalog.schema, numbers.tokens)
-        (self.flow, self.isKnown) = (flow ?? DataFlow([]), flow != nil)
+        self.query = query
+        self.function = function
+        self.schema = catalog.schema
+        self.tokens = numbers.tokens
+        self.flow = flow ?? DataFlow([])
+        self.isKnown = flow != nil
         self.expanded = RewriteCheck.sent(function.pieces)?.sql ?? sql
         self.traceReturnedColumns(catalog.database)
     }

@@ -39,7 +39,10 @@ struct RowCode {
     }
 
     private init(_ name: String, subject: String, _ columns: [QueryFunction.Column], _ settings: Configuration) {
-        (self.name, self.subject, self.settings, self.columns) = (name, subject, settings, columns)
+        self.name = name
+        self.subject = subject
+        self.settings = settings
+        self.columns = columns
         let ids = settings.columns.filter { $0.kind == .id }.map(\.type.name)
         guard
             settings.hasConformingRows

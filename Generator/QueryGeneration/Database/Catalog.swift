@@ -20,7 +20,8 @@ struct Catalog {
             try copy.run("DELETE FROM " + table.name)
         }
         if schema.table("sqlite_stat1") != nil { try copy.run("ANALYZE sqlite_schema") }
-        (schema.trees, schema.virtualTables) = ([:], [:])
+        schema.trees = [:]
+        schema.virtualTables = [:]
         try schema.addContents(copy)
         return Catalog(database: copy, schema: schema)
     }

@@ -31,7 +31,9 @@ struct DeclaredFunction {
         for item in bare(list).isEmpty ? [] : list.split(separator: ",", omittingEmptySubsequences: false) {
             arguments.append(try classes(item))
         }
-        (self.name, self.isAggregate, self.arguments) = (name.lowercased(), isAggregate, arguments)
+        self.name = name.lowercased()
+        self.isAggregate = isAggregate
+        self.arguments = arguments
         self.result = try classes(text[close...].dropFirst())
     }
 

@@ -30,7 +30,8 @@ struct MigrationRunner {
     static let rowKeywords: [StaticString] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"]
 
     init(_ database: Database, computingRows: Bool = true) {
-        (self.database, database.computesRows) = (database, computingRows)
+        self.database = database
+        database.computesRows = computingRows
         database.becomeDefensive()
     }
 

@@ -39,7 +39,10 @@ struct QuotedStrings {
         for name in names.subtracting(self.known).sorted() where !self.found.contains(where: { $0.name == name }) {
             self.found.append((name, sql.offset(sql.firstName(name) ?? 0)))
         }
-        defer { (self.found, self.known) = ([], names) }
+        defer {
+            self.found = []
+            self.known = names
+        }
         return self.found.prefix(Self.limit).map {
             Mistake($0.offset, "no such column: \($0.name); SQLite reads it as the string \(Schema.quoted($0.name))")
         }

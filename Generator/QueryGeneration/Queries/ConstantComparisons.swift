@@ -21,7 +21,10 @@ struct ConstantComparisons {
     }()
 
     init(_ function: QueryFunction, of query: Query, adapted: Set<Int>, _ schema: Schema) throws(Mistake) {
-        (self.sql, self.parameters, self.adapted, self.schema) = (query.sql, function.parameters, adapted, schema)
+        self.sql = query.sql
+        self.parameters = function.parameters
+        self.adapted = adapted
+        self.schema = schema
         self.tokens = try ParameterNumbers(query).tokens
     }
 

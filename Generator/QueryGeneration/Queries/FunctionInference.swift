@@ -79,7 +79,8 @@ struct FunctionInference {
         }
         if isReleased, let released = parameters.released {
             var overload = function
-            (overload.parameters, overload.isInBatches) = (released, false)
+            overload.parameters = released
+            overload.isInBatches = false
             function.overloads = [overload]
         }
         return function
@@ -103,7 +104,10 @@ struct FunctionInference {
         var uses = sorted.parameters(count: numbers.tokens.count)
         uses = unsorted?.parameters(sorted: uses) ?? uses
         if self.defaults >= .third { ViewParameters(expanded, self.database, self.schema).complete(&uses) }
-        for index in query.amounts { (uses[index].type, uses[index].conflict) = (.money, []) }
+        for index in query.amounts {
+            uses[index].type = .money
+            uses[index].conflict = []
+        }
         let released = sorted.released?.parameters(count: uses.count)
         func parameters(allowsNewOptionals: Bool) throws(Mistake) -> ParameterTypes {
             try ParameterTypes(

@@ -27,7 +27,9 @@ struct ParameterForms {
     var hasChanged: Bool { self.sql?.pieces != nil }
 
     init(_ function: QueryFunction, of query: Query, in catalog: Catalog) {
-        (self.function, self.query, self.schema) = (function, query, catalog.schema)
+        self.function = function
+        self.query = query
+        self.schema = catalog.schema
         guard let sent = RewriteCheck.sent(function.pieces, marks: Self.marks) else { return }
         let tokens = sent.sql.parameters
         self.sources = tokens.compactMap { sent.values[$0] }
@@ -45,7 +47,8 @@ struct ParameterForms {
         guard !query.keepsComparisons else { return }
 
         let sql = self.adapt(known.map { ($0, Self.parameter(types[$0])!) })
-        (self.sql, self.adapted) = (sql, Set(sql.adapted.map { self.sources[$0] }))
+        self.sql = sql
+        self.adapted = Set(sql.adapted.map { self.sources[$0] })
         self.mistake = sql.problem.map { Mistake(self.offset(of: known[0]), $0) } ?? self.pagingMistake(sql)
         self.mistake = self.mistake ?? self.decimalWithNumber() ?? self.unadaptedParameter(known, types, sql)
         self.checkArrays(

@@ -18,7 +18,11 @@ struct ParameterNames {
         _ sql: SQLText, _ numbers: ParameterNumbers, columns: [Int?], releasedColumns: [Int?], _ schema: Schema,
         _ defaults: Defaults
     ) throws(Mistake) {
-        (self.sql, self.schema, self.defaults, self.released, self.current) = (sql, schema, defaults, [], [])
+        self.sql = sql
+        self.schema = schema
+        self.defaults = defaults
+        self.released = []
+        self.current = []
         var names = numbers.names.map { $0.flatMap(SwiftName.variable) }
         for (index, name) in names.enumerated() {
             guard let name, names[..<index].contains(name) else { continue }

@@ -19,7 +19,9 @@ struct QueryAnalyzer {
     }
 
     init(_ indexed: Catalog, plain: [Catalog], _ defaults: Defaults) {
-        (self.indexed, self.plain, self.defaults) = (indexed, plain, defaults)
+        self.indexed = indexed
+        self.plain = plain
+        self.defaults = defaults
         self.warnings = ColumnWarnings(indexed.schema, indexed.database)
     }
 
@@ -132,7 +134,8 @@ struct QueryAnalyzer {
         guard parameters.map(\.type) != function.parameters.map(\.type) else { return }
         var released = function
         released.overloads = []
-        (function.overloads, function.parameters) = ([released] + function.overloads, parameters)
+        function.overloads = [released] + function.overloads
+        function.parameters = parameters
     }
 
     /// Returns `true` if the releases that introduced these defaults have built a function despite its comparisons.

@@ -28,7 +28,8 @@ struct SharedRows {
             if known[index].table?.name != columns[index].table?.name { columns[index].table = nil }
             if known[index].type.isOptional { columns[index].type.isOptional = true }
         }
-        (self.types[type], function.sharesRowType) = ((owner, columns), true)
+        self.types[type] = (owner, columns)
+        function.sharesRowType = true
     }
 
     /// Returns a function with the final columns of its struct.

@@ -59,7 +59,8 @@ struct TableRows {
         }
         guard defaults >= .fourth else { return nil }
         // The statements' own analyzer warns only once about each column.
-        (self.settings, self.analyzer) = (settings, QueryAnalyzer(analyzer.indexed, plain: analyzer.plain, defaults))
+        self.settings = settings
+        self.analyzer = QueryAnalyzer(analyzer.indexed, plain: analyzer.plain, defaults)
         self.tables = Dictionary(analyzer.schema.tables.map { ($0.name.lowercased(), $0) }) { first, _ in first }
     }
 
@@ -78,7 +79,8 @@ struct TableRows {
     /// Gives the struct of a table to the result, and to each `sqlc.embed`, that has exactly its columns.
     mutating func apply(to function: inout QueryFunction, of query: Query, _ flow: DataFlow) throws(Mistake) {
         guard let ownType = function.rowType else { return }
-        let (sql, columns): (SQLText, [QueryFunction.Column]) = (query.sql, function.columns)
+        let sql: SQLText = query.sql
+        let columns: [QueryFunction.Column] = function.columns
         // A view can have the columns of its table, so prefer what the outermost query selects from.
         func rank(_ token: Int) -> (Int, Int, Int) {
             (sql.depths[token], sql.isWord(token - 1, in: ["FROM", "JOIN", "INTO", "UPDATE"]) ? 0 : 1, token)
@@ -97,7 +99,8 @@ struct TableRows {
                 else { continue }
                 try self.use(row, by: function, at: query.nameOffset)
                 guard group != nil else {
-                    (function.rowType, function.sharesRowType) = (row.type, true)
+                    function.rowType = row.type
+                    function.sharesRowType = true
                     function.columnOrder = order == indexes ? [] : order
                     return
                 }

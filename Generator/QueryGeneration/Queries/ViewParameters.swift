@@ -7,7 +7,9 @@ struct ViewParameters {
     private var sql: SQLText { self.text.sql }
 
     init(_ text: BoundSQL, _ database: Database, _ schema: Schema) {
-        (self.text, self.database, self.schema) = (text, database, schema)
+        self.text = text
+        self.database = database
+        self.schema = schema
     }
 
     func complete(_ uses: inout [StatementAnalysis.Parameter]) {

@@ -9,7 +9,8 @@ struct DeployedStatement {
 
     /// - Throws: The error with which the function would fail.
     init(_ function: QueryFunction, in version: SchemaVersion) throws(SQLError) {
-        (self.function, self.sql) = (function, RewriteCheck.sent(function.pieces)?.numbered() ?? "")
+        self.function = function
+        self.sql = RewriteCheck.sent(function.pieces)?.numbered() ?? ""
         self.accesses = try version.database.accesses(of: self.sql)
         let values: [Relation.Field] =
             (function.parameters + function.otherForms.map { function.parameters[$0.parameter] })

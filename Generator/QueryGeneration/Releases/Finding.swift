@@ -15,7 +15,10 @@ struct Finding {
     var statements: [String]
 
     init(_ kind: Kind, _ subject: String, _ problem: String, _ statements: [String] = []) {
-        (self.kind, self.subject, self.problem, self.statements) = (kind, subject, problem, statements)
+        self.kind = kind
+        self.subject = subject
+        self.problem = problem
+        self.statements = statements
     }
 
     /// The safe order of releases.

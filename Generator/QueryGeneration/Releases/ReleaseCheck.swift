@@ -17,7 +17,9 @@ struct ReleaseCheck {
     init(_ release: QueryGeneration, against deployed: QueryGeneration) {
         var ignored = Diagnostics()
         let file: SourceFile = release.configuration ?? SourceFile(path: "queries.conf", bytes: [])
-        (self.release, self.deployed, self.place) = (release, deployed, ("queries.conf", file))
+        self.release = release
+        self.deployed = deployed
+        self.place = ("queries.conf", file)
         self.settings = Configuration(release.configuration, &ignored)
         do throws(SQLError) { try self.run(Configuration(deployed.configuration, &ignored)) } catch {
             self.log.error(self.place.file, 0, "this fails on the deployed schema: \(error.message)")

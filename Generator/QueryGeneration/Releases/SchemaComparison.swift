@@ -10,7 +10,8 @@ struct SchemaComparison {
     init(_ deployed: [DeployedStatement], _ columns: [Schema.Column], from old: SchemaVersion, to new: SchemaVersion)
         throws(SQLError)
     {
-        (self.old, self.new) = (old, new)
+        self.old = old
+        self.new = new
         // A virtual table looks for its content only when it is read.
         let scans: [(table: String, sql: String)] = old.schema.tables.filter(\.isVirtual)
             .map { ($0.name.lowercased(), "SELECT * FROM \(Schema.quoted($0.name)) LIMIT 1") }

@@ -45,7 +45,9 @@ struct SchemaVersion {
         for name in views.keys.map(Schema.quoted) where (try? database.prepare("SELECT * FROM " + name)) == nil {
             try database.run("DROP VIEW " + name)
         }
-        (self.database, self.views, self.triggers) = (database, views, triggers)
+        self.database = database
+        self.views = views
+        self.triggers = triggers
         self.plain = try Catalog(database: database, schema: Schema(database, types: TypeMap()))
             .withoutIndexes(keepsUnique: true, settings)
         // With these triggers, the authorizer also reports the rows that REPLACE deletes.
@@ -96,7 +98,8 @@ struct SchemaVersion {
             }
             let words: [String] = self.database.definition(named: index.name)?.words ?? []
             if index.columns.contains(nil) || words.contains("where") {
-                (key.words, key.name) = (Array(words.drop { $0 != "(" }), index.name)
+                key.words = Array(words.drop { $0 != "(" })
+                key.name = index.name
             }
             keys.append(key)
         }

@@ -78,7 +78,10 @@ package struct ResultPart: Hashable, Sendable {
     /// The size of the frame in bytes.
     var wireSize: Int
 
-    package init(body: ByteBuffer, wireSize: Int) { (self.body, self.wireSize) = (body, wireSize) }
+    package init(body: ByteBuffer, wireSize: Int) {
+        self.body = body
+        self.wireSize = wireSize
+    }
 }
 
 /// An action that the connection must perform.

@@ -57,7 +57,11 @@ struct PartQueue {
 
     /// Removes the parts in memory. Call this only if none is in the file.
     mutating func takeAll() -> [ResultPart] {
-        defer { (self.parts, self.memory, self.wasTaken) = ([], 0, true) }
+        defer {
+            self.parts = []
+            self.memory = 0
+            self.wasTaken = true
+        }
         return self.parts
     }
 
@@ -65,7 +69,8 @@ struct PartQueue {
     mutating func beginGroup() -> Batch? {
         let offset = self.last?.range.upperBound ?? 0
         guard self.isFull, !self.isWriting, offset < Self.maximumFileSize else { return nil }
-        (self.isWriting, self.wasTaken) = (true, false)
+        self.isWriting = true
+        self.wasTaken = false
         return Batch(parts: self.parts, file: self.last?.file, offset: offset)
     }
 

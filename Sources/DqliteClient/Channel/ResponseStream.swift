@@ -194,7 +194,8 @@ final class ResponseStream: Sendable {
             state -> (CheckedContinuation<Outcome, Never>?, DqliteError, Bool) in
             let stops: Bool = state.end == nil && !state.runsToEnd
             if stops { state.end = .success(()) }
-            (state.isAbandoned, state.parts) = (true, PartQueue())
+            state.isAbandoned = true
+            state.parts = PartQueue()
             return (state.waiter.take(), self.cancellation(state), stops)
         }
         if stops { self.link.cancel(self.id) } else { self.buffer() }

@@ -67,8 +67,10 @@ final class CallSemaphore: Sendable {
         limit: Int, reserve: Int = 0, isHeldByClosures: Bool = false, eventLoop: any EventLoop,
         timeout: DqliteError = CallSemaphore.defaultTimeout
     ) {
-        (self.timeout, self.isHeldByClosures) = (timeout, isHeldByClosures)
-        (self.limit, self.reserve) = (limit, reserve)
+        self.timeout = timeout
+        self.isHeldByClosures = isHeldByClosures
+        self.limit = limit
+        self.reserve = reserve
         self.eventLoop = eventLoop
         self.state = Mutex(State(backlog: Backlog(width: limit)))
     }

@@ -121,7 +121,9 @@ final class LeaderBoard: Sendable {
         let voters = servers.filter { $0.role == .voter }
         let replicas = servers.filter { $0.role != .spare }.map(\.address)
         self.state.withLock {
-            ($0.members, $0.voters, $0.replicas) = (servers.map(\.address), voters.map(\.address), replicas)
+            $0.members = servers.map(\.address)
+            $0.voters = voters.map(\.address)
+            $0.replicas = replicas
         }
     }
 

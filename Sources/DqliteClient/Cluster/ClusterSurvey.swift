@@ -74,14 +74,20 @@ struct ClusterSurvey: Sendable {
     var status: DqliteClusterStatus? {
         guard let best = self.best else { return nil }
         var status = DqliteClusterStatus()
-        if best.report.serving { (status.leader, status.leaderAddress) = (best.report.serverID, best.address) }
+        if best.report.serving {
+            status.leader = best.report.serverID
+            status.leaderAddress = best.address
+        }
         status.version = self.answers.first { !$0.isOld && $0.report.clusterVersion > 0 }
             .map { Int(clamping: best.isOld ? $0.report.clusterVersion : best.report.clusterVersion) }
         let reporter = best.isOld ? self.answers.first { !$0.isOld } : best
         let definitions = Set(reporter?.report.definitions.map(\.title) ?? [])
         status.databases = (reporter?.report.databases ?? []).map { report in
             var database = DqliteClusterStatus.Database(name: report.name, fileSize: report.fileSize)
-            if report.size > 0 { (database.size, database.freeSize) = (report.size, report.freeSize) }
+            if report.size > 0 {
+                database.size = report.size
+                database.freeSize = report.freeSize
+            }
             database.missingDefinitions = report.definitions.map(\.title).filter { !definitions.contains($0) }
             return database
         }
@@ -151,7 +157,8 @@ struct ClusterSurvey: Sendable {
             backup.error = "the leader has no storage for it; give all nodes the same --backup-to"
             return backup
         }
-        (backup.lag, backup.isBehind) = (.milliseconds(report.lagMilliseconds), report.behind)
+        backup.lag = .milliseconds(report.lagMilliseconds)
+        backup.isBehind = report.behind
         if report.storedMilliseconds > 0 { backup.storedMilliseconds = report.storedMilliseconds }
         if report.oldestMilliseconds > 0 { backup.oldestMilliseconds = report.oldestMilliseconds }
         // Without a stored moment, the leader counts only from its election.
@@ -165,25 +172,33 @@ struct ClusterSurvey: Sendable {
             id: view.serverID, address: view.address, role: DqliteRole(view.role) ?? .spare,
             isAutomatic: view.automatic, awaitsVote: view.awaitsVote)
         let answer = self.answer(of: view)
-        if view.follows { (member.lag, member.lastContact) = (view.lag(with: answer?.report), view.silence) }
+        if view.follows {
+            member.lag = view.lag(with: answer?.report)
+            member.lastContact = view.silence
+        }
         if best.serving, best.serverID == member.id { member.lag = 0 }
         member.missingEntries = member.lag.map { _ in view.lag }
         if let answer, !answer.isOld {
             let report = answer.report
-            (member.version, member.failureDomain, member.weight) = (
-                report.programVersion, report.failureDomain, report.weight
-            )
+            member.version = report.programVersion
+            member.failureDomain = report.failureDomain
+            member.weight = report.weight
             if !report.sqliteVersion.isEmpty { member.sqliteVersion = report.sqliteVersion }
-            if report.diskSize > 0 { (member.freeDiskSpace, member.diskSize) = (report.diskFree, report.diskSize) }
+            if report.diskSize > 0 {
+                member.freeDiskSpace = report.diskFree
+                member.diskSize = report.diskSize
+            }
             if !report.tlsMode.isEmpty {
-                (member.tlsMode, member.certificateExpiry) = (report.tlsMode, report.certificateExpiry)
+                member.tlsMode = report.tlsMode
+                member.certificateExpiry = report.certificateExpiry
             }
             if !report.securityWarning.isEmpty { member.securityWarning = report.securityWarning }
             if !report.backupError.isEmpty { member.backupError = report.backupError }
             if report.backupAgeMilliseconds > 0 { member.backupAge = .milliseconds(report.backupAgeMilliseconds) }
         }
         if let (health, problem) = self.problem(of: view, answer?.report, best) {
-            (member.health, member.problem) = (health, problem)
+            member.health = health
+            member.problem = problem
         }
         return member
     }

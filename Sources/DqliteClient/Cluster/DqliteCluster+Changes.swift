@@ -119,7 +119,8 @@ extension DqliteCluster {
 
     private func send(_ role: DqliteRole, to id: UInt64, isAutomatic: Bool) async throws(DqliteError) {
         var request = AssignRequest(serverID: id, role: ServerRole(role))
-        (request.automatic, request.acceptsSameRole) = (isAutomatic, true)
+        request.automatic = isAutomatic
+        request.acceptsSameRole = true
         try await self.onLeader { status, leader throws(DqliteError) in
             let member = try status.member(id)
             if member.role == role, member.isAutomatic == isAutomatic, !member.awaitsVote { return }

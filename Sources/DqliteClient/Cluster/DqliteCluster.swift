@@ -30,7 +30,8 @@ public struct DqliteCluster: Sendable {
         var configuration = configuration
         configuration.encoding = .protobuf
         configuration.tls = configuration.tls?.knowing(seeds: members)
-        (configuration.connectTimeout, configuration.callTimeout) = (Self.timeout, Self.timeout)
+        configuration.connectTimeout = Self.timeout
+        configuration.callTimeout = Self.timeout
         self.addresses = members.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
         self.configuration = configuration
         self.eventLoopGroup = eventLoopGroup

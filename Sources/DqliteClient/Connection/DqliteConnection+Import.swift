@@ -18,7 +18,8 @@ extension DqliteConnection {
     ) async throws(DqliteError) -> [String] {
         let source = try await Self.blocking { () throws(DqliteError) in try ImportedFile(path) }
         var upload = Upload(name: name, fileID: .random(in: 1...UInt64.max), size: UInt64(source.size))
-        (upload.replaces, upload.reindexes) = (replacing, reindexes)
+        upload.replaces = replacing
+        upload.reindexes = reindexes
         var offset = 0
         while true {
             upload.offset = UInt64(offset)
@@ -83,7 +84,8 @@ private final class ImportedFile: Sendable {
         } catch {
             throw Self.failure(path, error.reason)
         }
-        (self.path, self.size) = (path, self.status.size)
+        self.path = path
+        self.size = self.status.size
         guard self.status.kind == .regular else { throw Self.failure(path, "it is not a regular file") }
         guard try self.read(0..<min(16, self.size)).elementsEqual("SQLite format 3\0".utf8) else {
             throw Self.failure(path, self.size == 0 ? "the file is empty" : "it is not a SQLite database")

@@ -11,7 +11,8 @@ struct ExactlyOnceWrite: Hashable, Sendable {
     var resolves = false
 
     func mark(_ request: inout Request) {
-        (request.exactlyOnceSession, request.exactlyOnceSequence) = (self.session, self.sequence)
+        request.exactlyOnceSession = self.session
+        request.exactlyOnceSequence = self.sequence
         if self.resolves { request.resolveAfter = max(1, self.floor) }
     }
 }

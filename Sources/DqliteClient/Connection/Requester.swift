@@ -50,7 +50,8 @@ struct Requester: Sendable {
     /// The same requester for a request about the session, which works even if the transaction has ended.
     var forSession: Requester {
         var requester: Requester = self
-        (requester.inTransaction, requester.acceptsEarlyResponses) = (false, false)
+        requester.inTransaction = false
+        requester.acceptsEarlyResponses = false
         return requester
     }
 
@@ -206,7 +207,8 @@ struct Requester: Sendable {
         let rows = RowIterator(
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
             wantsDeclaredTypes: options.includesDeclaredTypes)
-        (rows.origin, rows.wantsDigest) = (origin, options.context.wantsDigest)
+        rows.origin = origin
+        rows.wantsDigest = options.context.wantsDigest
         if let job = RunningJob.current, self.link.encoding == .protobuf, !origin.query.onlyReads { rows.job = job }
         // Nodes up to 0.5.0 undo a write of a session if it is canceled, even after its first rows (rule 70).
         if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
@@ -318,7 +320,8 @@ struct Requester: Sendable {
             request.wantsEnd = Message.needsDatabase && (self.inTransaction || self.mayBeInTransaction)
             // The leader compares the responses of a turn with its own, whose session has another state.
             if Message.needsDatabase, Message.mayWrite, self.turn == nil, RunningJob.current != nil {
-                (request.wantsEnd, request.wantsSessionState) = (true, true)
+                request.wantsEnd = true
+                request.wantsSessionState = true
             }
             request.acceptsEarlyResponse =
                 self.acceptsEarlyResponses || (options.context.beginsTransaction && options.sharesCommits)
@@ -330,9 +333,8 @@ struct Requester: Sendable {
             if self.servesLocalReads, Message.needsDatabase {
                 request.minimumCommitIndex = max(options.context.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
-                (request.holdsSnapshot, request.wantsDigest) = (
-                    options.context.holdsSnapshot, options.context.wantsDigest
-                )
+                request.holdsSnapshot = options.context.holdsSnapshot
+                request.wantsDigest = options.context.wantsDigest
                 request.awaitsChange = options.context.awaitsChange && Message.anyKind != .awaitChange
             }
             switch consistency?.base {

@@ -36,7 +36,9 @@ final class LockTurn: @unchecked Sendable {
     }
 
     private init(_ response: TurnResponse, of first: TurnTransaction, _ state: inout LockTurns.State) {
-        (self.turns, self.eventLoop, self.response) = (first.turns, first.link.eventLoop, response)
+        self.turns = first.turns
+        self.eventLoop = first.link.eventLoop
+        self.response = response
         self.waiting = ([first] + response.tickets.map { state.waiting.removeValue(forKey: $0) })[...]
         self.start = first.link.now
         self.busySince = self.start

@@ -36,5 +36,8 @@ package struct CopyResponse: Sendable {
     /// The digest that the leader's response must have.
     let digest: [UInt8]
 
-    package init(_ body: Body, digest: [UInt8]) { (self.body, self.digest) = (body, digest) }
+    package init(_ body: Body, digest: [UInt8]) {
+        self.body = body
+        self.digest = digest
+    }
 }

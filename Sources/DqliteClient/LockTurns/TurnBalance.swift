@@ -31,7 +31,10 @@ struct TurnBalance {
         return false
     }
 
-    private mutating func pause(until end: NIODeadline) { (self.pauseEnd, self.budget) = (end, self.nextBudget) }
+    private mutating func pause(until end: NIODeadline) {
+        self.pauseEnd = end
+        self.budget = self.nextBudget
+    }
 
     /// Records how long the leader has taken to respond to a trivial request.
     mutating func note(roundTrip: TimeAmount) {
@@ -51,9 +54,9 @@ struct TurnBalance {
     ///   - cost: How long the turn has waited for earlier commits and for the copy.
     ///   - neededLeader: Whether a closure has ended the turn before its time limit.
     mutating func note(savedTrips: Int, cost: TimeAmount, neededLeader: Bool, now: NIODeadline) {
-        (self.turns, self.savedTrips, self.cost) = (
-            self.turns + 1, self.savedTrips + Int64(savedTrips), self.cost + cost
-        )
+        self.turns = self.turns + 1
+        self.savedTrips = self.savedTrips + Int64(savedTrips)
+        self.cost = self.cost + cost
         guard let roundTrip else { return }
         let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
         guard self.turns >= Self.sample || loss >= LockTurn.timeLimit else { return }
@@ -62,6 +65,8 @@ struct TurnBalance {
             self.pause(until: now + min(max(loss * Self.pauseFactor, Self.pauses.lowerBound), Self.pauses.upperBound))
             if neededLeader { self.nextBudget = min(self.nextBudget * 2, Self.pauses.upperBound) }
         }
-        (self.turns, self.savedTrips, self.cost) = (0, 0, .zero)
+        self.turns = 0
+        self.savedTrips = 0
+        self.cost = .zero
     }
 }

@@ -53,7 +53,9 @@ final class TurnTransaction: @unchecked Sendable {
     private(set) var hasUsedCopy = false
 
     init(on session: DqliteConnection, in turns: LockTurns) {
-        (self.turns, self.link, self.database) = (turns, session.link, session.database)
+        self.turns = turns
+        self.link = session.link
+        self.database = session.database
         var requester: Requester = session.requester(inTransaction: true)
         requester.acceptsEarlyResponses = true
         self.requester = requester
@@ -92,7 +94,8 @@ final class TurnTransaction: @unchecked Sendable {
         var request: OutgoingRequest = call.request
         request.changeEnvelope { $0.anyBody = .beginTurn(BeginTurnRequest(ticket: self.ticket)) }
         request.responseKind = .turn
-        (self.phase, self.beginning) = (.waiting(until: request.deadline ?? .distantFuture), call.reply)
+        self.phase = .waiting(until: request.deadline ?? .distantFuture)
+        self.beginning = call.reply
         state.waiting[self.ticket] = self
         self.link.submit(request, reply: .calling { result in self.turns.change { self.began(result, &$0) } })
     }
@@ -169,7 +172,9 @@ final class TurnTransaction: @unchecked Sendable {
         statement.digest = response.digest
         self.statements.append(statement)
         self.size += call.request.bytes.readableBytes
-        (self.isRunning, self.isUnconfirmed, self.hasUsedCopy) = (false, true, true)
+        self.isRunning = false
+        self.isUnconfirmed = true
+        self.hasUsedCopy = true
         state.afterwards { [now = self.link.now] in
             switch response.body {
             case .rows(let rows): call.reply.append(ResultPart(body: rows, wireSize: rows.readableBytes), isLast: true)
@@ -192,7 +197,10 @@ final class TurnTransaction: @unchecked Sendable {
         var call: Call = self.calls.removeFirst()
         let replay = ReplayRequest(
             sql: ending.rawValue, statements: exchange(&self.statements, with: []))
-        call.request.changeEnvelope { ($0.anyBody, $0.inTransaction) = (.replay(replay), true) }
+        call.request.changeEnvelope {
+            $0.anyBody = .replay(replay)
+            $0.inTransaction = true
+        }
         self.link.submit(call.request, reply: call.reply)
         state.counts.replayed += 1
         self.continueOnLeader(&state)
@@ -219,7 +227,8 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     private func continueOnLeader(_ state: inout LockTurns.State) {
-        (self.phase, state.waiting[self.ticket]) = (.onLeader, nil)
+        self.phase = .onLeader
+        state.waiting[self.ticket] = nil
         while let call = self.calls.popFirst() { self.forward(call) }
     }
 
@@ -258,8 +267,13 @@ extension ReplayedStatement {
         guard request.inTransaction else { return nil }
         self.init()
         switch request.anyBody {
-        case .execSQL(let body): (self.sql, self.parameters) = (body.sql, body.parameters)
-        case .querySQL(let body): (self.sql, self.parameters, self.isQuery) = (body.sql, body.parameters, true)
+        case .execSQL(let body):
+            self.sql = body.sql
+            self.parameters = body.parameters
+        case .querySQL(let body):
+            self.sql = body.sql
+            self.parameters = body.parameters
+            self.isQuery = true
         default: return nil
         }
         self.wantsDeclaredTypes = request.wantsDeclaredTypes

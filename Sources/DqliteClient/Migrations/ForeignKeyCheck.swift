@@ -23,7 +23,8 @@ struct ForeignKeyCheck {
 
     /// Reads the keys before the migration runs.
     init(in transaction: DqliteTransaction, options: @escaping () -> DqliteCallOptions) async throws(DqliteError) {
-        (self.transaction, self.options) = (transaction, options)
+        self.transaction = transaction
+        self.options = options
         self.earlier = Set(try await self.references())
     }
 

@@ -37,7 +37,10 @@ final class MigrationProgress: Sendable {
     func wait() { self.begin(nil, "Waiting for a leader, or for another program that migrates the database") }
 
     func begin(_ name: String?, _ message: Logger.Message) {
-        self.state.withLock { ($0.name, $0.message) = (name, message) }
+        self.state.withLock {
+            $0.name = name
+            $0.message = message
+        }
     }
 
     func end() { self.state.withLock { $0.task.take() }?.cancel() }

@@ -38,13 +38,19 @@ public final class DqliteSnapshot: DqliteQueryable {
         on session: DqliteConnection, options: DqliteCallOptions, hashesRows: Bool = true,
         interrupts: @escaping @Sendable (DqliteError) -> Bool = { _ in false }
     ) {
-        (self.session, self.transaction, self.options, self.interrupts) = (session, nil, options, interrupts)
+        self.session = session
+        self.transaction = nil
+        self.options = options
+        self.interrupts = interrupts
         self.hashesRows = hashesRows
     }
 
     init(in transaction: DqliteTransaction, options: DqliteCallOptions) {
-        (self.session, self.transaction) = (transaction.connection, transaction)
-        (self.options, self.interrupts, self.hashesRows) = (options, { _ in false }, true)
+        self.session = transaction.connection
+        self.transaction = transaction
+        self.options = options
+        self.interrupts = { _ in false }
+        self.hashesRows = true
     }
 
     func noteWrite() { self.summary.withLock { $0?.precedesWrite = true } }
@@ -68,9 +74,11 @@ public final class DqliteSnapshot: DqliteQueryable {
         }
         var own = self.options
         own.sendsSQLUnchanged = options.sendsSQLUnchanged ?? own.sendsSQLUnchanged
-        (own.timeout, own.includesDeclaredTypes) = (options.timeout ?? own.timeout, options.includesDeclaredTypes)
+        own.timeout = options.timeout ?? own.timeout
+        own.includesDeclaredTypes = options.includesDeclaredTypes
         if let transaction { return try await Self.query(query, in: transaction, own, file, line) }
-        (own.context.holdsSnapshot, own.context.isMeasured) = (true, options.context.isMeasured)
+        own.context.holdsSnapshot = true
+        own.context.isMeasured = options.context.isMeasured
         var hasher = Hasher()
         hasher.combine(query)
         defer { self.summary.withLock { $0?.digest &+= hasher.finalize() } }

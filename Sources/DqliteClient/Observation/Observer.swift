@@ -77,7 +77,9 @@ final class Observer<Value> {
     /// Waits until a commit changes the pages of the last result, or until `deadline`. Returns even an equal result.
     func current(afterChangeOr deadline: NIODeadline) async throws -> Value {
         if self.digest == nil { try await self.prepare() }
-        (self.nextRefresh, self.comparesRows, self.wasRefreshed) = (deadline, false, false)
+        self.nextRefresh = deadline
+        self.comparesRows = false
+        self.wasRefreshed = false
         let (value, summary) = try await self.nextResult(evenIfEqual: true)
         self.digest = summary.digest
         return value
@@ -205,7 +207,8 @@ final class Observer<Value> {
             throw Interruption(reason: error)
         }
         let value = try result.get()
-        (options.context.awaitsChange, options.context.wantsDigest) = (true, false)
+        options.context.awaitsChange = true
+        options.context.wantsDigest = false
         if session.opened.has(.awaitChange) {
             // While the loop handles a result, equal rows can replace its own, which only the pages show (rule 53).
             let isResult = evenIfEqual || summary.digest != self.digest

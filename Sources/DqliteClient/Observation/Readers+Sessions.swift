@@ -54,7 +54,8 @@ extension Readers {
     private func monitor(_ first: DqliteConnection) async -> DqliteError {
         var options = DqliteCallOptions(
             timeout: self.livenessTimeout * 3, readConsistency: .local(maximumLag: Self.checkInterval / 2))
-        (options.context.minimumIndex, options.context.isMeasured) = (1, true)
+        options.context.minimumIndex = 1
+        options.context.isMeasured = true
         var checks = 0
         while true {
             await self.board.eventLoop.wait(for: Self.checkInterval)

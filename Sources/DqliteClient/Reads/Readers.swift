@@ -35,7 +35,9 @@ final class Readers: Sendable {
     private let monitors = AsyncStream.makeStream(of: (@Sendable () async -> Void).self)
 
     init(_ configuration: DqliteClientConfiguration, dialer: Dialer, board: LeaderBoard) {
-        (self.dialer, self.board, self.database) = (dialer.forAnyNode, board, configuration.database)
+        self.dialer = dialer.forAnyNode
+        self.board = board
+        self.database = configuration.database
         self.shortestLivenessTimeout = min(configuration.livenessTimeout, .seconds(86_400))
         self.state = Mutex(State(preferred: configuration.preferredReader))
         self.connecting = CallSemaphore(limit: 1, eventLoop: board.eventLoop)
@@ -70,7 +72,12 @@ final class Readers: Sendable {
 
     /// Records that a member cannot run reads now, so that the client picks another follower.
     func avoid(_ address: DqliteAddress) {
-        self.state.withLock { if $0.picked == address { ($0.picked, $0.failed) = (nil, address) } }
+        self.state.withLock {
+            if $0.picked == address {
+                $0.picked = nil
+                $0.failed = address
+            }
+        }
     }
 
     /// Sends reads to the leader for a second.

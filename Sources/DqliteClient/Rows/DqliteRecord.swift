@@ -93,7 +93,9 @@ public struct DqliteRowDecoder {
     ) -> DqliteDecodingError {
         let index: Int = code == .columnCountMismatch ? self.cells.columnCount : -1
         var error = DqliteDecodingError(code, columnName: "", columnIndex: index, targetType: "\(type)", valueType: nil)
-        (error.file, error.line, error.reason) = (self.file, self.line, reason)
+        error.file = self.file
+        error.line = self.line
+        error.reason = reason
         return error
     }
 }

@@ -34,7 +34,8 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     private(set) var end: StatementEnd?
 
     init(columns: DqliteColumns, source: RowSource, end: StatementEnd? = nil) {
-        (self.columns, self.end) = (columns, end)
+        self.columns = columns
+        self.end = end
         self.source = .stream(source)
     }
 

@@ -11,7 +11,10 @@ extension RowMemory {
         private var offset = 0
         private let rows: UnsafeRawBufferPointer
 
-        fileprivate init(memory: RowMemory) { (self.memory, self.rows) = (memory, memory.withBytes { $0 }) }
+        fileprivate init(memory: RowMemory) {
+            self.memory = memory
+            self.rows = memory.withBytes { $0 }
+        }
 
         @inline(__always)
         mutating func next() -> DqliteRow? {

@@ -15,7 +15,8 @@ struct RowReader {
     private let wantsDeclaredTypes: Bool
 
     init(encoding: WireEncoding, wantsDeclaredTypes: Bool = false) {
-        (self.encoding, self.wantsDeclaredTypes) = (encoding, wantsDeclaredTypes)
+        self.encoding = encoding
+        self.wantsDeclaredTypes = wantsDeclaredTypes
     }
 
     /// Continues with the first row of the next part.
@@ -68,7 +69,8 @@ struct RowReader {
             return cursor.offset
         }
         guard let end else {
-            (self.part, self.memory) = (ByteBuffer(), nil)
+            self.part = ByteBuffer()
+            self.memory = nil
             return nil
         }
         self.offset = end

@@ -33,7 +33,8 @@ extension DqliteClient {
     ) async throws(DqliteError) -> (end: Result<Value, any Error>, batch: DqliteBatch)? {
         guard session.opened.has(.checkedReads) else { return nil }
         var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local)
-        (own.context.minimumIndex, own.context.wantsDigest) = (freshness.minimumIndex, true)
+        own.context.minimumIndex = freshness.minimumIndex
+        own.context.wantsDigest = true
         own.sendsSQLUnchanged = options.sendsSQLUnchanged
         let snapshot = DqliteSnapshot(on: session, options: own)
         // The closure must not do in this run what would fail in one with the lock.

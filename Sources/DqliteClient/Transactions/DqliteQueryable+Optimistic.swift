@@ -49,7 +49,8 @@ extension DqliteQueryable {
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
         var (sharing, own) = (options, DqliteCallOptions(timeout: options.timeout))
-        (sharing.sharesCommits, own.sendsSQLUnchanged) = (true, options.sendsSQLUnchanged)
+        sharing.sharesCommits = true
+        own.sendsSQLUnchanged = options.sendsSQLUnchanged
         var (value, outputs) = try await self.withTransaction(
             .immediate, retry: .ifNotCommitted, options: sharing, file: file, line: line
         ) { transaction -> (Value, [DqliteBatchOutput]) in

@@ -24,7 +24,8 @@ extension DqliteTransaction {
         var requester: Requester = self.connection.requester(inTransaction: self.state.snapshot == nil)
         let request = TransactionQueue.Request(
             scopes: self.scopes + Self.scopesOfTask, onlyReads: query.onlyReads, runsAlone: role.contains(.boundary))
-        (requester.configuration.callTimeout, requester.snapshot) = (self.statementTimeout, self.state.snapshot)
+        requester.configuration.callTimeout = self.statementTimeout
+        requester.snapshot = self.state.snapshot
         requester.acceptsEarlyResponses = self.state.sharesCommits
         // With the dqlite encoding, the client could not learn whether the write has ended the transaction.
         if !request.onlyReads, requester.link.encoding == .protobuf {
@@ -88,7 +89,8 @@ extension DqliteTransaction {
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var inner: DqliteTransaction = self
-        (inner.ownsSession, inner.timeout) = (false, max(self.timeout, options.timeout ?? .zero))
+        inner.ownsSession = false
+        inner.timeout = max(self.timeout, options.timeout ?? .zero)
         // A snapshot has nothing to undo.
         guard self.state.snapshot == nil else { return try await body(inner) }
         do { try self.state.check(self.scopes.last) } catch { throw error.at(file: file, line: line) }

@@ -37,7 +37,8 @@ struct ManualTransaction {
     mutating func begin(_ sql: String) -> Call? {
         let wasOpen: Bool = self.mayBeOpen
         guard wasOpen || SQLText.mayBegin(sql) else { return nil }
-        (self.running, self.begun) = (self.running + 1, self.begun + 1)
+        self.running = self.running + 1
+        self.begun = self.begun + 1
         return Call(number: self.running == 1 ? self.begun : nil, foundNoTransaction: !wasOpen)
     }
 
@@ -48,7 +49,9 @@ struct ManualTransaction {
     mutating func succeeded(_ sql: String) {
         for step in SQLTransactionStep.all(in: sql) {
             switch step {
-            case .begin: (self.levels, self.hasWrites) = ([Level()], false)
+            case .begin:
+                self.levels = [Level()]
+                self.hasWrites = false
             case .savepoint(let name): self.levels.append(Level(savepoint: name, followsWrites: self.hasWrites))
             case .release(let name):
                 guard let index = self.levels.lastIndex(where: { $0.savepoint == name }) else { continue }

@@ -42,8 +42,11 @@ final class TransactionState: Sendable {
     private let state = Mutex(State())
 
     init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ReadFreshness? = nil) {
-        (self.scheduler, self.encoding, self.snapshot) = (TransactionScheduler(on: link), link.encoding, snapshot)
-        (self.sharesCommits, self.timeout) = (options.sharesCommits, options.timeout)
+        self.scheduler = TransactionScheduler(on: link)
+        self.encoding = link.encoding
+        self.snapshot = snapshot
+        self.sharesCommits = options.sharesCommits
+        self.timeout = options.timeout
     }
 
     /// Whether part of the transaction may be committed although the node has not confirmed the client's COMMIT.

@@ -21,7 +21,9 @@ public struct DqliteDay: Hashable, Comparable, Sendable, LosslessStringConvertib
         guard (0...9999).contains(year), (1...12).contains(month),
             (1...DateText.length(ofMonth: Int64(month), in: Int64(year))).contains(Int64(day))
         else { return nil }
-        (self.year, self.month, self.day) = (year, month, day)
+        self.year = year
+        self.month = month
+        self.day = day
     }
 
     /// Creates the day that contains a date in a time zone, or returns `nil` if its year is not between 0 and 9999.

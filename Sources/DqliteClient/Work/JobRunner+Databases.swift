@@ -78,7 +78,8 @@ private final class DatabaseList: Sendable {
     private let migrating: CallSemaphore
 
     init(_ client: DqliteClient, _ migrations: DqliteMigrations) {
-        (self.client, self.migrations) = (client, migrations)
+        self.client = client
+        self.migrations = migrations
         self.opening = CallSemaphore(limit: 16, eventLoop: client.board.eventLoop)
         self.migrating = CallSemaphore(limit: 16, eventLoop: client.board.eventLoop)
     }

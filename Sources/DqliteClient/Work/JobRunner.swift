@@ -30,7 +30,9 @@ package struct JobRunner<Job>: Sendable {
                 .invalidConfiguration, reason: "refreshingEvery must be positive, not \(interval)", file: file,
                 line: line)
         }
-        (self.client, self.file, self.line) = (client, file, line)
+        self.client = client
+        self.file = file
+        self.line = line
         self.interval = TimeAmount(clamping: interval)
         self.query = query
     }

@@ -83,7 +83,9 @@ struct JobSchedule {
 
     /// Takes a new result. Returns the number of jobs that count as failed, because they have changed nothing.
     mutating func update(_ result: [DqliteRow], limit: Int, at now: NIODeadline) -> Int {
-        (self.rows, self.lastLimit, self.capacity) = (result, limit, Self.capacity(forRowsLike: result))
+        self.rows = result
+        self.lastLimit = limit
+        self.capacity = Self.capacity(forRowsLike: result)
         let missing: [Entry] = self.align(with: result.map { Self.digest(of: $0, columns: 1) })
         if missing.contains(where: { $0.finished != nil }) { self.streak = 0 }
         if result.count >= limit {
@@ -111,7 +113,10 @@ struct JobSchedule {
             }
         }
         self.obstacles = self.entries.count(where: \.isInTheWay)
-        (self.firstNew, self.due, self.nextSearch, self.hasFinishedRows) = (0, [], .distantPast, false)
+        self.firstNew = 0
+        self.due = []
+        self.nextSearch = .distantPast
+        self.hasFinishedRows = false
         self.skipOldRows()
         return unchanged
     }
@@ -197,7 +202,8 @@ extension Backoff {
     /// The pauses after failures of a job, of its query, or of its database.
     static var ofJobs: Backoff {
         var policy = DqliteClientConfiguration.RetryPolicy()
-        (policy.initialBackoff, policy.maximumBackoff) = (.seconds(1), .seconds(300))
+        policy.initialBackoff = .seconds(1)
+        policy.maximumBackoff = .seconds(300)
         return Backoff(policy)
     }
 

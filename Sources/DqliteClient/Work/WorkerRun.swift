@@ -43,7 +43,8 @@ package final class WorkerRun: Sendable {
 
     /// - Parameter leader: Returns the address of the node that leads for this run, or `nil` if it no longer does.
     package init(on client: DqliteClient, leader: @escaping @Sendable () -> DqliteAddress?) {
-        (self.client, self.leader) = (client, leader)
+        self.client = client
+        self.leader = leader
     }
 
     /// Returns the run of the current task if it belongs to the cluster of `client`. A task can outlive its run.

@@ -40,8 +40,11 @@ struct CSVFile {
             self.separator = try Self.separator(in: text, isComplete: isAtEnd, skipping: rowsToSkip)
         }
         self.parser = CSVParser(separator: self.separator, firstLine: declared == nil ? 1 : 2)
-        (self.file, self.decoder, self.text) = (file, decoder, text)
-        (self.isAtEnd, self.rowsToSkip) = (isAtEnd, rowsToSkip)
+        self.file = file
+        self.decoder = decoder
+        self.text = text
+        self.isAtEnd = isAtEnd
+        self.rowsToSkip = rowsToSkip
     }
 
     /// Returns the next rows, or none at the end of the file.
@@ -55,7 +58,8 @@ struct CSVFile {
             self.parser.rows = []
             if self.isAtEnd || !rows.isEmpty { return rows }
             let bytes = try await self.file.read()
-            (self.text, self.isAtEnd) = (self.decoder.decode(bytes), bytes.isEmpty)
+            self.text = self.decoder.decode(bytes)
+            self.isAtEnd = bytes.isEmpty
         }
     }
 

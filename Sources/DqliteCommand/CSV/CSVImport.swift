@@ -44,8 +44,13 @@ struct CSVImport {
             }
         }
         guard names.count == 2 else { throw ScriptFailure(Self.usage) }
-        (self.path, self.table, self.separator, self.encoding) = (names[0], names[1], separator, encoding)
-        (self.rowsToSkip, self.hasHeader, self.null) = (rowsToSkip, hasHeader, null)
+        self.path = names[0]
+        self.table = names[1]
+        self.separator = separator
+        self.encoding = encoding
+        self.rowsToSkip = rowsToSkip
+        self.hasHeader = hasHeader
+        self.null = null
     }
 
     /// Imports all rows or none, and reports how it has read the file.

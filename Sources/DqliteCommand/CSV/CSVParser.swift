@@ -42,7 +42,9 @@ struct CSVParser {
     var rows: [CSVRow] = []
 
     init(separator: UInt8, firstLine: Int) {
-        (self.separator, self.line, self.cellLine) = (separator, firstLine, firstLine)
+        self.separator = separator
+        self.line = firstLine
+        self.cellLine = firstLine
         self.row = CSVRow(line: firstLine)
     }
 
@@ -104,7 +106,8 @@ struct CSVParser {
         self.row.cells.append(CSVRow.Cell(text: text, isQuoted: self.place != .start && self.place != .plain))
         self.row.size += self.cell.count
         self.cell.removeAll(keepingCapacity: true)
-        (self.place, self.cellLine) = (.start, self.line)
+        self.place = .start
+        self.cellLine = self.line
         guard endsRow else { return }
         self.rows.append(self.row)
         self.row = CSVRow(line: self.line)

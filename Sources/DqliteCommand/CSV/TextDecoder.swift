@@ -37,9 +37,11 @@ struct TextDecoder {
     ///   - encoding: The encoding of a file without a byte order mark, or `nil` for UTF-8 or UTF-16.
     init(start: [UInt8], encoding: Encoding?) {
         if start.starts(with: [0xef, 0xbb, 0xbf]) {
-            (self.encoding, self.markSize) = (.utf8, 3)
+            self.encoding = .utf8
+            self.markSize = 3
         } else if start.starts(with: [0xff, 0xfe]) || start.starts(with: [0xfe, 0xff]) {
-            (self.encoding, self.markSize) = (.utf16(isBigEndian: start[0] == 0xfe), 2)
+            self.encoding = .utf16(isBigEndian: start[0] == 0xfe)
+            self.markSize = 2
         } else if start.count >= 2, (start[0] == 0) != (start[1] == 0) {
             self.encoding = encoding ?? .utf16(isBigEndian: start[0] == 0)
         } else {

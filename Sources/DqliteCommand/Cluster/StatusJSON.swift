@@ -42,8 +42,10 @@ struct StatusJSON: Encodable {
         let freeBytes: UInt64?
 
         init(_ database: DqliteClusterStatus.Database) {
-            (self.name, self.fileBytes) = (database.name, database.fileSize)
-            (self.sizeBytes, self.freeBytes) = (database.size, database.freeSize)
+            self.name = database.name
+            self.fileBytes = database.fileSize
+            self.sizeBytes = database.size
+            self.freeBytes = database.freeSize
         }
     }
 
@@ -71,8 +73,11 @@ struct StatusJSON: Encodable {
     init(failure: String) { self.summary = failure }
 
     init(_ status: DqliteClusterStatus) {
-        (self.healthy, self.summary, self.version) = (status.isHealthy, status.summary, status.version)
-        (self.leader, self.tolerableFailures) = (status.leader.map { "\($0)" }, status.tolerableFailures)
+        self.healthy = status.isHealthy
+        self.summary = status.summary
+        self.version = status.version
+        self.leader = status.leader.map { "\($0)" }
+        self.tolerableFailures = status.tolerableFailures
         self.members = status.members.map { member in
             Member(
                 id: "\(member.id)", address: member.address, role: member.role.rawValue,

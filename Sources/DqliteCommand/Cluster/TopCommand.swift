@@ -122,10 +122,12 @@ private struct TopJSON: Encodable {
         let errors: UInt64
 
         init(_ costs: StatementCosts) {
-            (self.calls, self.errors) = (costs.calls, costs.errors)
+            self.calls = costs.calls
+            self.errors = costs.errors
             self.timeSeconds = Double(costs.timeNanoseconds) / 1e9
             self.longestSeconds = Double(costs.longestNanoseconds) / 1e9
-            (self.scannedRows, self.writtenPages) = (costs.scannedRows, costs.writtenPages)
+            self.scannedRows = costs.scannedRows
+            self.writtenPages = costs.writtenPages
         }
     }
 
@@ -141,7 +143,8 @@ private struct TopJSON: Encodable {
     let members: [Member]
 
     init(_ costs: ClusterCosts, _ accounts: [CostAccount], ofDatabases: Bool, omitted: Int) {
-        (self.total, self.omitted) = (Row(costs.total), omitted)
+        self.total = Row(costs.total)
+        self.omitted = omitted
         self.members = costs.members.map { member in
             Member(
                 address: member.address, problem: member.problem, periodSeconds: member.period.map { $0 / .seconds(1) })
@@ -151,7 +154,8 @@ private struct TopJSON: Encodable {
             if ofDatabases {
                 row.database = account.text
             } else {
-                (row.statement, row.longestDatabase) = (account.text, account.longestDatabase)
+                row.statement = account.text
+                row.longestDatabase = account.longestDatabase
             }
             return row
         }

@@ -14,7 +14,8 @@ struct DatabaseDump {
         guard !patterns.contains(where: { $0.hasPrefix("--") }) else {
             throw ScriptFailure("write .dump [--data-only] [PATTERN…]")
         }
-        (self.formatter, self.hasSchema) = (formatter, patterns.count == arguments.count)
+        self.formatter = formatter
+        self.hasSchema = patterns.count == arguments.count
         self.patterns = patterns
     }
 

@@ -55,7 +55,8 @@ struct InsertBatch {
 
     /// Returns `true` if the text is a list of rows that cannot depend on the database, with nothing after it.
     private static func areConstantRows(_ sql: UnsafeRawBufferPointer) -> Bool {
-        var (depth, last): (Int, Unicode.Scalar) = (0, ",")
+        var depth = 0
+        var last: Unicode.Scalar = ","
         for token in SQLTokens(sql, includingComments: true) {
             let symbol =
                 token.kind == .symbol && token.range.count == 1 ? Unicode.Scalar(sql[token.range.lowerBound]) : " "

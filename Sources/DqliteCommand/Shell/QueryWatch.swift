@@ -18,7 +18,8 @@ struct QueryWatch {
             throw ScriptFailure("--watch needs one query, but the SQL has \(statements.count) statements")
         }
         guard ["SELECT", "WITH", "VALUES", "PRAGMA"].contains(statements[0].keyword) else { throw Self.notAQuery }
-        (self.sql, self.formatter) = (statements[0].text, formatter)
+        self.sql = statements[0].text
+        self.formatter = formatter
     }
 
     /// Prints results until the reader closes the output.

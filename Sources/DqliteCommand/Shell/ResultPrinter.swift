@@ -81,7 +81,8 @@ struct ResultPrinter {
         let widths = Terminal.widths(of: self.held).map { min($0, Self.maximumWidth) }
         if self.formatter.showsHeader { self.held.insert(widths.map { String(repeating: "-", count: $0) }, at: 1) }
         for row in self.held { self.output += Terminal.line(row, widths: widths).utf8 }
-        (self.widths, self.held) = (widths, [])
+        self.widths = widths
+        self.held = []
     }
 
     private mutating func flush() throws(ScriptFailure) {

@@ -15,7 +15,10 @@ struct ScriptFailure: Error, CustomStringConvertible {
     /// The error of the client, or `nil` if the command itself has found the problem.
     var cause: DqliteError?
 
-    init(_ message: String, at location: String? = nil) { (self.message, self.location) = (message, location) }
+    init(_ message: String, at location: String? = nil) {
+        self.message = message
+        self.location = location
+    }
 
     init(_ error: DqliteError, at location: String?) {
         self.init(DatabaseFailure(error: error).description, at: location)

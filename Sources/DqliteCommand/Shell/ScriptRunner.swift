@@ -83,7 +83,10 @@ actor ScriptRunner {
     }
 
     /// Forgets the input that has not run.
-    func discardInput() { (self.splitter, self.batch) = (StatementSplitter(), InsertBatch()) }
+    func discardInput() {
+        self.splitter = StatementSplitter()
+        self.batch = InsertBatch()
+    }
 
     /// Continues the input for a transaction of an earlier session.
     func expectTransaction() { self.expectsTransaction = true }
@@ -103,7 +106,8 @@ actor ScriptRunner {
             }
         } catch {
             // The input that cannot be read may begin a transaction.
-            (self.expectsTransaction, hasSkipped) = (true, true)
+            self.expectsTransaction = true
+            hasSkipped = true
         }
         return hasSkipped || self.splitter.isIncomplete
     }
@@ -136,7 +140,8 @@ actor ScriptRunner {
     // MARK: Statements
 
     private func run(_ statement: ScriptStatement) async throws(ScriptFailure) {
-        (self.hasStatements, self.last) = (true, statement)
+        self.hasStatements = true
+        self.last = statement
         if statement.isCommand { return try await self.runCommand(statement) }
         guard try self.admit(statement) else { return }
         // Outside of a transaction, each statement is a commit of its own.
@@ -294,7 +299,8 @@ actor ScriptRunner {
             guard arguments.count == 1, let format = OutputFormat(mode: arguments[0]) else {
                 throw ScriptFailure("the format must be table, tsv, csv, json, list, or line")
             }
-            (self.formatter.format, self.formatter.separator) = (format, nil)
+            self.formatter.format = format
+            self.formatter.separator = nil
         case .headers: self.formatter.showsHeader = try command.isOn(current: self.formatter.showsHeader)
         case .timer: self.formatter.showsTime = try command.isOn(current: self.formatter.showsTime)
         case .separator:
@@ -319,8 +325,13 @@ actor ScriptRunner {
             throw ScriptFailure("more than \(Self.maximumDepth) files read each other")
         }
         let outer = self.splitter
-        (self.splitter, self.depth) = (StatementSplitter(), self.depth + 1)
-        defer { (self.splitter, self.depth, self.hasQuit) = (outer, self.depth - 1, false) }
+        self.splitter = StatementSplitter()
+        self.depth = self.depth + 1
+        defer {
+            self.splitter = outer
+            self.depth = self.depth - 1
+            self.hasQuit = false
+        }
         do throws(ScriptFailure) {
             let file = try await InputFile(path: path)
             var isLast = false

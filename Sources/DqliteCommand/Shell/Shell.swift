@@ -10,7 +10,10 @@ struct Shell {
     /// Whether the last session ended in the middle of the input for a transaction.
     private var expectsTransaction = false
 
-    init(_ command: SQLCommand) { (self.command, self.formatter) = (command, command.formatter) }
+    init(_ command: SQLCommand) {
+        self.command = command
+        self.formatter = command.formatter
+    }
 
     /// - Throws: The exit status 1 if a statement has failed.
     mutating func run() async throws {

@@ -26,7 +26,10 @@ final class Account: Sendable {
     private let number: UInt64
     private let state = Mutex(State())
 
-    init(_ label: AccountLabel, number: UInt64) { (self.label, self.number) = (label, number) }
+    init(_ label: AccountLabel, number: UInt64) {
+        self.label = label
+        self.number = number
+    }
 
     var costs: StatementCosts { self.state.withLock { $0.costs } }
 
@@ -75,7 +78,8 @@ final class Account: Sendable {
             guard let start else { return report }
             let recent = (state.earlier + [state.current]).filter { $0.period >= Self.period(of: start) }
             let peak = recent.max { $0.nanoseconds < $1.nanoseconds } ?? Peak()
-            (report.costs.longestNanoseconds, report.longestDatabase) = (peak.nanoseconds, peak.database)
+            report.costs.longestNanoseconds = peak.nanoseconds
+            report.longestDatabase = peak.database
             return report
         }
     }

@@ -11,7 +11,10 @@ struct AccountLabel: Sendable {
     let key: UInt64
     let text: String
 
-    init(_ text: String) { (self.key, self.text) = (Self.hash(text.utf8), text) }
+    init(_ text: String) {
+        self.key = Self.hash(text.utf8)
+        self.text = text
+    }
 
     /// Creates the label of a statement that SQLite has just compiled.
     init(statement sql: UnsafeRawBufferPointer, _ names: UsedNames) {

@@ -36,7 +36,9 @@ final class ImmediateAccounts {
     let sqlHash: UInt64
 
     fileprivate init(statement: Account, database: Account, sqlHash: UInt64) {
-        (self.statement, self.database, self.sqlHash) = (statement, database, sqlHash)
+        self.statement = statement
+        self.database = database
+        self.sqlHash = sqlHash
     }
 }
 

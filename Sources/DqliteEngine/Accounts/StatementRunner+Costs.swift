@@ -67,10 +67,15 @@ extension StatementRunner {
         guard let call = self.meter.call.take(), call.label != nil || hasFailed else { return }
         let execution = self.running
         var costs = StatementCosts(nanoseconds: call.nanoseconds)
-        (costs.scannedRows, costs.writtenPages, costs.errors) = (call.scannedRows, call.writtenPages, hasFailed ? 1 : 0)
+        costs.scannedRows = call.scannedRows
+        costs.writtenPages = call.writtenPages
+        costs.errors = hasFailed ? 1 : 0
         if execution.kind == .prepare, !hasFailed { costs.calls = 0 }
         // The leader counts the call when it replays it.
-        if self.isOnCopy { (costs.calls, costs.errors) = (0, 0) }
+        if self.isOnCopy {
+            costs.calls = 0
+            costs.errors = 0
+        }
         let label = execution.replacement.map { AccountLabel($0.text) } ?? call.label ?? self.labelOfUncompiled
         self.database.charge(costs, to: label, at: self.meter.time)
     }

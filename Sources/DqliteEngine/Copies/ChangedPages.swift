@@ -13,7 +13,10 @@ final class ChangedPages: Sendable {
         /// No entry after this index has changed the database.
         var newest = LogIndex.zero
 
-        init(after index: LogIndex) { (self.start, self.newest) = (index, index) }
+        init(after index: LogIndex) {
+            self.start = index
+            self.newest = index
+        }
     }
 
     /// The highest page that gets a record, at 1 TiB.

@@ -21,7 +21,10 @@ final class DamagedDatabases: Sendable {
 
         mutating func skip(_ index: LogIndex, deletes: Bool = false) {
             self.skipped = min(self.skipped?.lowerBound ?? index, index)...max(self.skipped?.upperBound ?? index, index)
-            if deletes { (self.deletion, self.isUnavailable) = (index, false) }
+            if deletes {
+                self.deletion = index
+                self.isUnavailable = false
+            }
         }
     }
 

@@ -11,7 +11,10 @@ package struct RestoredDatabase: Sendable {
     private let engine: Engine
     private var key: DatabaseKey { DatabaseKey(self.database.name) }
 
-    init(_ database: Database, in engine: Engine) { (self.database, self.engine) = (database, engine) }
+    init(_ database: Database, in engine: Engine) {
+        self.database = database
+        self.engine = engine
+    }
 
     /// Applies an entry that the engine has passed, if it affects this database. Pass the entries after the start of
     /// the copy in order.

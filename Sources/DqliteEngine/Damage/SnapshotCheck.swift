@@ -20,7 +20,10 @@ package struct SnapshotCheck: Sendable {
     package private(set) var definitions: [UInt8]
 
     /// - Parameter definitions: Those of the copy at its intent.
-    package init(_ key: DatabaseKey, definitions: [UInt8] = []) { (self.key, self.definitions) = (key, definitions) }
+    package init(_ key: DatabaseKey, definitions: [UInt8] = []) {
+        self.key = key
+        self.definitions = definitions
+    }
 
     package var digest: UInt64 { PageChecksums(values: self.checksums).digest }
 
@@ -29,7 +32,8 @@ package struct SnapshotCheck: Sendable {
     /// Adds the next page of the file.
     package mutating func add(page: [UInt8]) {
         if self.checksums.isEmpty {
-            (self.declaredPages, self.isBlank) = (Int(rp_header_pages(page)), rp_header_is_blank(page))
+            self.declaredPages = Int(rp_header_pages(page))
+            self.isBlank = rp_header_is_blank(page)
         }
         guard self.declaredPages == 0 || self.checksums.count < self.declaredPages else { return }
         self.checksums.append(rp_page_checksum(page, UInt32(self.checksums.count + 1)))
@@ -53,7 +57,8 @@ package struct SnapshotCheck: Sendable {
             for page in self.parts where page.number <= self.checksums.count {
                 self.checksums[Int(page.number) - 1] = page.checksum
             }
-            (self.parts, self.newestEntry) = ([], entry.index)
+            self.parts = []
+            self.newestEntry = entry.index
             self.definitions = frames.definitions ?? self.definitions
         }
     }

@@ -49,10 +49,11 @@ struct CheckpointState {
                 definitions: self.definitions)
         }
         set {
-            (self.intent, self.done) = (newValue.intent, newValue.done)
-            (self.needsFile, self.digest, self.definitions) = (
-                newValue.needsFile, newValue.digest, newValue.definitions
-            )
+            self.intent = newValue.intent
+            self.done = newValue.done
+            self.needsFile = newValue.needsFile
+            self.digest = newValue.digest
+            self.definitions = newValue.definitions
         }
     }
 

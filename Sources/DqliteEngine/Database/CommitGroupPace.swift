@@ -32,6 +32,7 @@ struct CommitGroupPace {
     }
 
     mutating func proposed(at now: Instant, isPart: Bool) {
-        (self.lastProposal, self.gatheringEnd) = (isPart ? nil : now, nil)
+        self.lastProposal = isPart ? nil : now
+        self.gatheringEnd = nil
     }
 }

@@ -122,7 +122,8 @@ extension Database {
         }
         let now = self.parts.clock.now
         let alarm = self.state.withLock { state -> Instant? in
-            (state.checkpoint.isScheduled, state.checkpoint.postponedFrames) = (false, 0)
+            state.checkpoint.isScheduled = false
+            state.checkpoint.postponedFrames = 0
             // After a failed sync there are no more checkpoints, so writers must not wait for one.
             state.checkpoint.holdsWriters = self.isFull(statistics, state.checkpoint) && !state.checkpoint.isBroken
             if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {

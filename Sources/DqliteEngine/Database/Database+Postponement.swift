@@ -26,7 +26,8 @@ extension Database {
             // Writers may have begun to wait for this checkpoint meanwhile.
             guard isPostponed, !state.checkpoint.holdsWriters else { return nil }
             // The overlay has the superseded images too.
-            (state.checkpoint.postponedFrames, state.checkpoint.wantsRebuild) = (frames, true)
+            state.checkpoint.postponedFrames = frames
+            state.checkpoint.wantsRebuild = true
             state.checkpoint.isScheduled = false
             return .some(state.checkpoint.idleDeadline)
         }

@@ -13,9 +13,11 @@ extension Database {
         return sessions.map { session in
             var report = session.report(now: now, withStatement: withStatements)
             if let holder = queue.holder, holder.owner == session.number {
-                (report.holdsWriteLock, report.lockAgeMilliseconds) = (true, (now - holder.since).wholeMilliseconds)
+                report.holdsWriteLock = true
+                report.lockAgeMilliseconds = (now - holder.since).wholeMilliseconds
             } else if let since = waits[session.number] {
-                (report.awaitsWriteLock, report.lockAgeMilliseconds) = (true, (now - since).wholeMilliseconds)
+                report.awaitsWriteLock = true
+                report.lockAgeMilliseconds = (now - since).wholeMilliseconds
             }
             return report
         }

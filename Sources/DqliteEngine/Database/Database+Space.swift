@@ -45,7 +45,8 @@ extension Database {
             do throws(SpaceLedger.Shortage) {
                 claim.log = try self.parts.space.reserve(
                     file: DatabaseKey(self.name), size: Self.fileSize(pages: pages), logSize: isLarge ? size : 0)
-                (claim.pages, claim.waitingSince) = (pages, nil)
+                claim.pages = pages
+                claim.waitingSince = nil
             } catch {
                 let now = self.parts.clock.now
                 claim.waitingSince = error.isTemporary ? claim.waitingSince ?? now : nil

@@ -36,7 +36,10 @@ struct IdleConnections<Element: Sendable> {
     }
 
     mutating func takeAll() -> [Element] {
-        defer { (self.all, self.unused) = ([], 0) }
+        defer {
+            self.all = []
+            self.unused = 0
+        }
         return self.all
     }
 }

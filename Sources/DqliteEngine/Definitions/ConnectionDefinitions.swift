@@ -53,9 +53,11 @@ final class ConnectionDefinitions {
 
     init(of database: Database, _ view: Connection.View) {
         let configuration = database.parts.configuration
-        (self.own, self.ledger) = (configuration.definitions, database.definitions)
+        self.own = configuration.definitions
+        self.ledger = database.definitions
         self.overlay = view == .overlay ? database.generation : nil
-        (self.nodeName, self.replicator) = (configuration.nodeName, database.parts.replicator)
+        self.nodeName = configuration.nodeName
+        self.replicator = database.parts.replicator
         #if PlantedDefects
             self.defects = configuration.defects
         #endif
@@ -309,7 +311,8 @@ final class ConnectionDefinitions {
         let version = connection.isInAutocommit ? nil : try connection.schemaVersion()
         let remaining = self.adoptions.filter { adoption in version.map { $0 &- adoption.schemaVersion >= 0 } ?? false }
         guard remaining.count < self.adoptions.count else { return }
-        (self.adoptions, self.changeCount) = (remaining, nil)
+        self.adoptions = remaining
+        self.changeCount = nil
         try self.update(connection)
     }
 

@@ -31,7 +31,9 @@ struct ConstraintCheck {
 
     /// - Parameter versions: Those that the source has.
     init(_ source: any RowSource, for keys: Set<DefinitionKey>, of versions: DefinitionRecord) throws(EngineError) {
-        (self.source, self.keys, self.versions) = (source, keys, versions)
+        self.source = source
+        self.keys = keys
+        self.versions = versions
         self.tables = try TableLayout.all(in: source)
     }
 

@@ -17,7 +17,8 @@ package struct Definition: Sendable {
         fileprivate let finish: (Call) throws -> Void
 
         package init(step: @escaping (Call) throws -> Void, finish: @escaping (Call) throws -> Void) {
-            (self.step, self.finish) = (step, finish)
+            self.step = step
+            self.finish = finish
         }
     }
 
@@ -69,11 +70,15 @@ package struct Definition: Sendable {
     let argumentCount: Int
 
     package init(_ name: String, version: Int, _ body: Body) {
-        (self.version, self.body) = (version, body)
+        self.version = version
+        self.body = body
         switch body {
         case .scalar(let count, _, _), .aggregate(let count, _):
-            (self.key, self.argumentCount) = (DefinitionKey(.function, name), count)
-        case .collation: (self.key, self.argumentCount) = (DefinitionKey(.collation, name), 0)
+            self.key = DefinitionKey(.function, name)
+            self.argumentCount = count
+        case .collation:
+            self.key = DefinitionKey(.collation, name)
+            self.argumentCount = 0
         }
     }
 
@@ -133,7 +138,10 @@ private final class Registration {
     private let definition: Definition
     private let progress: Progress?
 
-    init(_ definition: Definition, _ progress: Progress?) { (self.definition, self.progress) = (definition, progress) }
+    init(_ definition: Definition, _ progress: Progress?) {
+        self.definition = definition
+        self.progress = progress
+    }
 
     static func of(_ data: UnsafeMutableRawPointer?) -> Registration {
         Unmanaged<Registration>.fromOpaque(data!).takeUnretainedValue()

@@ -68,7 +68,8 @@ extension PlainDatabase {
             key.kind != .module && Definitions.ofSQLite[key] != nil && !Definitions.reserved.contains(key)
                 && (self.definitions.replacements.contains(key) || mayBeReplaced(key))
         }
-        (self.definitions, self.doubtedNames) = (self.definitions.without(keys), keys)
+        self.definitions = self.definitions.without(keys)
+        self.doubtedNames = keys
         try self.definitions.remove(keys, from: self.handle)
         try Definitions.hide(keys, on: self.handle)
         return !keys.isEmpty

@@ -60,7 +60,8 @@ struct TableLayout {
         func list(_ pragma: String, of name: String) throws(EngineError) -> [[String]] {
             try source.texts(of: "PRAGMA main.\(pragma)(\(name.quoted()))")
         }
-        (self.name, self.sql) = (name, sql)
+        self.name = name
+        self.sql = sql
         self.columns = try list("table_xinfo", of: name).map {
             Column(name: $0[1], isNotNull: $0[3] == "1", isGenerated: $0[6] != "0", keyPosition: Int($0[5]) ?? 0)
         }

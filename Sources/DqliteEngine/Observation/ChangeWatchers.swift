@@ -74,7 +74,11 @@ struct ChangeWatchers {
 
     /// Records a change that may affect every query, and returns the sinks of all waiting sessions.
     mutating func changedEverything(schemaVersion: UInt32? = nil) -> [any ResponseSink] {
-        defer { (self.waiting, self.sessionsByPage, self.schemaVersion) = ([:], [:], schemaVersion) }
+        defer {
+            self.waiting = [:]
+            self.sessionsByPage = [:]
+            self.schemaVersion = schemaVersion
+        }
         self.reading = self.reading.mapValues { _ in nil }
         return self.waiting.values.map(\.sink)
     }

@@ -24,7 +24,10 @@ final class HeldSnapshot: Sendable {
     private let database: Database
     private let state = Mutex(State())
 
-    init(of session: UInt64, in database: Database) { (self.session, self.database) = (session, database) }
+    init(of session: UInt64, in database: Database) {
+        self.session = session
+        self.database = database
+    }
 
     /// When the snapshot was opened, or `nil` if it is not open.
     var start: Instant? { self.state.withLock { $0.start } }
@@ -53,7 +56,11 @@ final class HeldSnapshot: Sendable {
         connection.charged { _ = sqlite3_db_release_memory(connection.handle) }
         rp_connection_record_reads(connection.handle, reader.readPages, UInt32(ChangeWatchers.maximumPages))
         let now = self.database.parts.clock.now
-        self.state.withLock { ($0.reader, $0.isBorrowed, $0.start) = (reader, true, now) }
+        self.state.withLock {
+            $0.reader = reader
+            $0.isBorrowed = true
+            $0.start = now
+        }
         self.setAlarm()
     }
 

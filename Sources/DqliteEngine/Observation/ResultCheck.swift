@@ -25,10 +25,15 @@ final class ResultCheck: ResponseSink {
     /// Returns `nil` if the body of an AwaitChangeRequest has no reads that can be checked.
     init?(of session: EngineSession, _ request: any RequestBytes, _ context: RequestContext, _ sink: any ResponseSink) {
         var check = context
-        (check.awaitsChange, check.holdsSnapshot, check.isBatch, check.timeout) = (false, true, true, nil)
+        check.awaitsChange = false
+        check.holdsSnapshot = true
+        check.isBatch = true
+        check.timeout = nil
         guard context.checksReads, request.withUnsafeBytes({ (try? AtomicBatch($0, check))?.isChecking }) == true
         else { return nil }
-        (self.session, self.request, self.context) = (session, request, check)
+        self.session = session
+        self.request = request
+        self.context = check
         self.state = Mutex(State(sink: sink))
     }
 

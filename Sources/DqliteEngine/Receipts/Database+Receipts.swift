@@ -42,7 +42,11 @@ struct UnsettledWrites {
     mutating func applied(_ count: Int) { self.cut.removeFirst(count) }
 
     /// Forgets all receipts, because their overlay was discarded.
-    mutating func discard() { (self.cut, self.uncut, self.uncutSize) = ([], Receipts(), 0) }
+    mutating func discard() {
+        self.cut = []
+        self.uncut = Receipts()
+        self.uncutSize = 0
+    }
 }
 
 extension Engine {

@@ -43,7 +43,8 @@ extension StatementRunner {
         let execution = self.running
         guard execution.effects.isWriting, let write = execution.context.write else { return }
         let receipt = execution.effects.needsReceipt ? self.receipt(of: write, response) : nil
-        (execution.effects.isWriting, execution.effects.needsReceipt) = (false, false)
+        execution.effects.isWriting = false
+        execution.effects.needsReceipt = false
         if receipt != nil { self.database.parts.writeSessions.withLock { $0.noteWritten(write) } }
         self.database.endWrite(receipt, generation: self.overlay?.generation)
     }

@@ -36,7 +36,9 @@ struct WriteSessions {
 
     init(term: Term, count: UInt64 = Self.maximumCount) {
         let first = term.rawValue << Self.counterBits + 1
-        (self.term, self.valid, self.limit) = (term, first..<first, first + count)
+        self.term = term
+        self.valid = first..<first
+        self.limit = first + count
     }
 
     /// Returns `true` if a session began in `term`, or in one of the 8 million terms before it.

@@ -302,7 +302,8 @@ final class Authorizer {
     }
 
     private func allowsTemporaryChange() -> Bool {
-        (self.findings.changesTemporary, self.hasAllowedState) = (true, true)
+        self.findings.changesTemporary = true
+        self.hasAllowedState = true
         if !self.isCompiling { self.stateChanges += 1 }
         return true
     }
@@ -412,7 +413,8 @@ final class Authorizer {
             if writes { self.findings.replacement = PragmaPolicy.replacement(of: name, argument: argument) }
             if writes, Self.isTemporary(database) {
                 if self.isStateless { return self.rejectSetting("temp.\(name)") }
-                (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+                self.findings.pragmaIsSetting = true
+                self.hasAllowedState = true
                 self.stateChanges += 1
             }
             return writes ? self.allowsChange() : true
@@ -426,7 +428,8 @@ final class Authorizer {
             if self.isStateless { return self.rejectSetting(name) }
             if self.view == .committed { return self.isForOverlay() }
             self.findings.restoresDump = isBeginning
-            (self.findings.pragmaIsSetting, self.hasAllowedState) = (true, true)
+            self.findings.pragmaIsSetting = true
+            self.hasAllowedState = true
             self.stateChanges += 1
             return self.replacePragma(with: nil)
         case .defersReindex:

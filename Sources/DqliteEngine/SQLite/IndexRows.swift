@@ -28,7 +28,9 @@ struct IndexRows {
             !columns.contains { $0[1].lowercased() == alias }
         }
         let primaryKey: [String]? = parts.contains { $0[1] == "-1" } ? nil : indexes.first { $0[3] == "pk" }
-        (self.database, self.name, self.table) = (database, name, object[0])
+        self.database = database
+        self.name = name
+        self.table = object[0]
         self.condition = SchemaText(object[1]).index?.condition
         self.withoutIndex = primaryKey.map { "INDEXED BY " + $0[1].quoted() } ?? "NOT INDEXED"
         self.copied = parts.filter { !computed.contains($0[1]) }.compactMap { $0[1] == "-1" ? rowID : $0[2].quoted() }

@@ -39,7 +39,8 @@ package final class PlainDatabase {
     init(
         _ path: String, options: String, interruption: Interruption, definitions: Definitions = .none
     ) throws(EngineError) {
-        (self.interruption, self.definitions) = (interruption, definitions)
+        self.interruption = interruption
+        self.definitions = definitions
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI
         guard sqlite3_open_v2(Self.uri(path) + "?" + options, &self.handle, flags, nil) == SQLITE_OK else {
             let reason = String(cString: strerror(sqlite3_system_errno(self.handle)))

@@ -75,7 +75,11 @@ final class Progress {
     ///   - isBrief: Whether the statement runs on the caller's thread and has to be brief.
     ///   - isContinued: Whether the statement has already begun, on another thread.
     func begin(isBrief: Bool, isContinued: Bool = false) {
-        if !isContinued { (self.checks, self.work, self.firstPages) = (0, 0, self.lastPages ?? self.pages) }
+        if !isContinued {
+            self.checks = 0
+            self.work = 0
+            self.firstPages = self.lastPages ?? self.pages
+        }
         self.isLong = self.checks >= Self.longWork
         self.lastPages = nil
         self.isBrief = isBrief

@@ -25,7 +25,8 @@ enum SelfTest {
         let paths = scratch.map(\.path)
         // These files need not be durable.
         var calls = rp_system_calls()
-        (calls.fdatasync, calls.fsync) = ({ _, _ in 0 }, { _, _ in 0 })
+        calls.fdatasync = { _, _ in 0 }
+        calls.fsync = { _, _ in 0 }
         let leader = try Pager(path: paths[0], maximumTransactionPages: 1024, fileCalls: calls)
         defer { _ = leader.close() }
         let follower = try Pager(path: paths[1], maximumTransactionPages: 1024, fileCalls: calls)

@@ -141,7 +141,8 @@ final class RowReader {
         let pages = self.methods.pointee.pages
         var (position, lost) = (0, 0)
         while position < page.rowCount {
-            (pages.root, pages.content) = (table.root, page.leaf(from: position))
+            pages.root = table.root
+            pages.content = page.leaf(from: position)
             // Drop the previous content of the root from SQLite's cache.
             sqlite3_db_release_memory(self.database.handle)
             defer { sqlite3_reset(table.select.handle) }

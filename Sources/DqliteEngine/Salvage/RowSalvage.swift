@@ -40,7 +40,9 @@ package struct RowSalvage {
     }
 
     private init(pages: DamagedPages, reader: RowReader, output: PlainDatabase) {
-        (self.pages, self.reader, self.output) = (pages, reader, output)
+        self.pages = pages
+        self.reader = reader
+        self.output = output
     }
 
     private mutating func run() throws(EngineError) {

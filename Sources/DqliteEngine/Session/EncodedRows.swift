@@ -18,7 +18,8 @@ struct EncodedRows<Encoder: RowsEncoder>: RowOutput {
         hasDeclaredTypes: Bool = false,
         trailer: [UInt8] = []
     ) {
-        (self.hasDeclaredTypes, self.trailer) = (hasDeclaredTypes, trailer)
+        self.hasDeclaredTypes = hasDeclaredTypes
+        self.trailer = trailer
         self.parts = parts
         self.sink = sink
         self.resumes = resumes

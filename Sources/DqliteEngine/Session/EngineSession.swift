@@ -95,7 +95,9 @@ package final class EngineSession: Sendable {
         requiresTransaction: Bool = false, isCurrent: Bool = false, sink: any ResponseSink
     ) {
         var context = RequestContext()
-        (context.timeout, context.requiresTransaction, context.isCurrent) = (timeout, requiresTransaction, isCurrent)
+        context.timeout = timeout
+        context.requiresTransaction = requiresTransaction
+        context.isCurrent = isCurrent
         self.run(kind, revision: revision, request: request, context: context, sink: sink)
     }
 
@@ -246,7 +248,10 @@ extension EngineSession {
     }
 
     private func continueEnding(now: Instant) {
-        self.state.withLock { ($0.isRetired, $0.endCheck) = (true, now + Self.endInterval) }
+        self.state.withLock {
+            $0.isRetired = true
+            $0.endCheck = now + Self.endInterval
+        }
         self.act { $0.end() }
         self.endWait(because: .ended)
     }

@@ -49,7 +49,9 @@ package struct RequestContext: Hashable, Sendable {
 
     /// Lets any node run the request that has applied this entry, however old its data is.
     package mutating func require(index: UInt64) {
-        (self.staleness, self.minimumIndex, self.isCurrent) = (.seconds(86_400), LogIndex(index), true)
+        self.staleness = .seconds(86_400)
+        self.minimumIndex = LogIndex(index)
+        self.isCurrent = true
     }
 
     /// Reads the envelope of a request in the protobuf encoding.
@@ -61,9 +63,12 @@ package struct RequestContext: Hashable, Sendable {
             self.staleness = .milliseconds(Int64(clamping: header.maximumStalenessMilliseconds))
         }
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
-        (self.holdsSnapshot, self.awaitsChange) = (header.holdsSnapshot, header.awaitsChange)
-        (self.wantsDeclaredTypes, self.acceptsEarlyResponse) = (header.wantsDeclaredTypes, header.acceptsEarlyResponse)
-        (self.wantsEnd, self.wantsDigest) = (header.wantsEnd, header.wantsDigest && header.holdsSnapshot)
+        self.holdsSnapshot = header.holdsSnapshot
+        self.awaitsChange = header.awaitsChange
+        self.wantsDeclaredTypes = header.wantsDeclaredTypes
+        self.acceptsEarlyResponse = header.acceptsEarlyResponse
+        self.wantsEnd = header.wantsEnd
+        self.wantsDigest = header.wantsDigest && header.holdsSnapshot
         self.wantsSessionState = header.wantsEnd && header.wantsSessionState
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)

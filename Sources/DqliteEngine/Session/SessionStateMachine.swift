@@ -572,7 +572,8 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
             return .ending
         }
         return self.changeRun { run in
-            (run.phase, run.place) = (.begins(operation), place ?? run.place)
+            run.phase = .begins(operation)
+            run.place = place ?? run.place
             return run.nextPlace
         }
     }

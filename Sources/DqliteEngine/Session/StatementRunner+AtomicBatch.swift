@@ -52,7 +52,9 @@ extension StatementRunner {
             try execution.batch?.add(result, rows: rows)
         }
         if let script = execution.batch?.script {
-            (execution.script, execution.rest, execution.stage) = (script, script, .compile)
+            execution.script = script
+            execution.rest = script
+            execution.stage = .compile
             return nil
         }
         if self.holdsSnapshot { return .finished(.empty) }
@@ -83,7 +85,8 @@ extension StatementRunner {
     static func failureOfCheck(_ error: EngineError) -> EngineError {
         guard error.code != FailureCode.notLeader else { return error }
         var changed = error
-        (changed.code, changed.message) = (FailureCode.changedRead, "a checked read has failed: \(error.message)")
+        changed.code = FailureCode.changedRead
+        changed.message = "a checked read has failed: \(error.message)"
         return changed
     }
 

@@ -29,7 +29,8 @@ extension StatementRunner {
     func gate(_ response: Execution.Response) -> Execution.Response {
         let execution = self.running
         // Even a response that shows nothing has an outcome.
-        (execution.gate.transaction, execution.gate.needsProof) = (execution.effects.commits?.last, false)
+        execution.gate.transaction = execution.effects.commits?.last
+        execution.gate.needsProof = false
         if self.respondsEarly() { return response }
         if self.showsState(response) || self.startsTurn { self.requireSeenState() }
         #if PlantedDefects
@@ -48,7 +49,8 @@ extension StatementRunner {
         if case .lost = response { return response }
         guard early.generation == self.database.generation else { return .lost(self.database.lastLoss) }
         if early.sequence > execution.gate.transaction?.sequence ?? 0 { execution.gate.transaction = early }
-        (execution.gate.needsProof, execution.gate.confirmsEarlyResponses) = (execution.effects.commits == nil, true)
+        execution.gate.needsProof = execution.effects.commits == nil
+        execution.gate.confirmsEarlyResponses = true
         return response
     }
 

@@ -65,9 +65,9 @@ extension StatementRunner {
         guard var end = self.end else { return [] }
         if changesRows {
             let result = self.result
-            (end.changesRows, end.lastInsertRowID, end.rowsAffected) = (
-                true, result.lastInsertRowID, result.rowsAffected
-            )
+            end.changesRows = true
+            end.lastInsertRowID = result.lastInsertRowID
+            end.rowsAffected = result.rowsAffected
         }
         var rows = RowsResponse()
         rows.end = end

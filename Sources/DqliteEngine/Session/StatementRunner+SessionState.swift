@@ -45,7 +45,8 @@ extension StatementRunner {
             writer.connection.continueCounts(from: counts)
             sqlite3_set_last_insert_rowid(writer.connection.handle, state.lastInsertRowID)
         }
-        (self.lastInsertRowID, self.counts) = (state.lastInsertRowID, counts)
+        self.lastInsertRowID = state.lastInsertRowID
+        self.counts = counts
         return .finished(.empty)
     }
 }

@@ -73,7 +73,8 @@ extension StatementRunner {
                 try self.prepareCopy(for: statement, on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
-                    (writer.hasOwnState, writer.connection.authorizer.hasAllowedState) = (true, true)
+                    writer.hasOwnState = true
+                    writer.connection.authorizer.hasAllowedState = true
                 }
                 // The authorizer does not see the runs of a compiled statement, and a failed run can leave changes.
                 if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) {
@@ -453,7 +454,8 @@ extension StatementRunner {
         var (stream, output) = (execution.run.stream, output)
         let isHeld = execution.run.held != nil
         let end = stream.run(statement, into: &output, self.stopFlag) { isHeld ? nil : self.waitOfPart() }
-        (execution.run.stream, execution.run.parts) = (stream, output.parts)
+        execution.run.stream = stream
+        execution.run.parts = output.parts
         return end
     }
 

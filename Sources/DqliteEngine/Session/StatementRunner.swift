@@ -122,7 +122,8 @@ final class StatementRunner: @unchecked Sendable {
         execution.effects.expectsTransaction = self.isInTransaction
         execution.earlierState = self.sessionState
         if self.goTransaction == .open, !self.isInTransaction { self.goTransaction = .none }
-        (execution.gate.term, execution.gate.isProven) = (self.database.newestTerm, execution.context.isCurrent)
+        execution.gate.term = self.database.newestTerm
+        execution.gate.isProven = execution.context.isCurrent
     }
 
     /// Throws if the request belongs to a transaction that has ended.

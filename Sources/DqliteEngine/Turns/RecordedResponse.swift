@@ -42,14 +42,18 @@ package final class ResponseRecorder: ResponseSink {
     package init(
         interrupt: @escaping @Sendable () -> Void, completion: @escaping @Sendable (RecordedResponse?) -> Void
     ) {
-        (self.interrupt, self.completion) = (interrupt, completion)
+        self.interrupt = interrupt
+        self.completion = completion
     }
 
     /// Returns the settings of a statement that runs on a copy or in a replay.
     package static func context(as role: TurnRole, wantsDeclaredTypes: Bool) -> RequestContext {
         var context = RequestContext()
-        (context.requiresTransaction, context.acceptsEarlyResponse, context.wantsEnd) = (true, true, true)
-        (context.turn, context.wantsDeclaredTypes) = (role, wantsDeclaredTypes)
+        context.requiresTransaction = true
+        context.acceptsEarlyResponse = true
+        context.wantsEnd = true
+        context.turn = role
+        context.wantsDeclaredTypes = wantsDeclaredTypes
         return context
     }
 

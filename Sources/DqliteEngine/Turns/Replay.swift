@@ -31,7 +31,8 @@ struct Replay: Sendable {
         guard let step = next else { return self.finish(as: .confirmed) }
         var context: RequestContext = ResponseRecorder.context(
             as: .replayed(time: step.time), wantsDeclaredTypes: step.wantsDeclaredTypes)
-        (context.timeout, context.writeDenial) = (self.context.timeout, self.context.writeDenial)
+        context.timeout = self.context.timeout
+        context.writeDenial = self.context.writeDenial
         let interrupt: @Sendable () -> Void = { self.session.interrupt() }
         let recorder = ResponseRecorder(interrupt: interrupt) { response in
             guard self.matches(response, step) else { return self.finish(as: .refuted) }

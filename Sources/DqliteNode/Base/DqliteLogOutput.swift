@@ -55,7 +55,10 @@ public final class DqliteLogOutput: Sendable {
     /// - Parameters:
     ///   - limit: The maximum size of the lines that are not written yet, in bytes.
     ///   - output: Writes a line, and returns `false` if that fails. It may block.
-    init(limit: Int, output: @escaping @Sendable (String) -> Bool) { (self.limit, self.output) = (limit, output) }
+    init(limit: Int, output: @escaping @Sendable (String) -> Bool) {
+        self.limit = limit
+        self.output = output
+    }
 
     package convenience init(descriptor: CInt) { self.init(limit: 1 << 20) { Self.write($0, to: descriptor) } }
 

@@ -19,7 +19,8 @@ final class Watchers<Value: Equatable & Sendable>: Sendable {
     ///   - backlog: The number of values that wait for a slow reader. It misses older ones.
     ///   - changed: Called under the lock with each new value, until ``finish()``.
     init(_ value: Value, backlog: Int = 1, changed: @escaping @Sendable (Value) -> Void = { _ in }) {
-        (self.backlog, self.changed) = (backlog, changed)
+        self.backlog = backlog
+        self.changed = changed
         self.state = Mutex(State(current: value))
     }
 

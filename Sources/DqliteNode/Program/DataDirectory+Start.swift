@@ -94,7 +94,8 @@ extension DataDirectory {
         let cluster = try newest.flatMap { try self.identity()?.cluster(with: $0) }
         var greeted = node
         if cluster == nil, self.isRepairing {
-            (greeted.isRepairing, greeted.formerCluster) = (true, self.formerCluster)
+            greeted.isRepairing = true
+            greeted.formerCluster = self.formerCluster
         }
         #if PlantedDefects
             if PlantedDefect.current == .formsDuringRepair { greeted = node }

@@ -54,8 +54,10 @@ public final class DqliteNode: Service {
         var fitting = configuration
         fitting.limits = configuration.limits.fitting(descriptors: DqliteNodeConfiguration.Limits.descriptors)
         self.hasLowerLimits = fitting.limits != configuration.limits
-        (self.configuration, self.logger) = (fitting, logger.escaping)
-        (self.security, self.loadedDefinitions) = (NodeSecurity(fitting), LoadedDefinitions(fitting))
+        self.configuration = fitting
+        self.logger = logger.escaping
+        self.security = NodeSecurity(fitting)
+        self.loadedDefinitions = LoadedDefinitions(fitting)
         self.schedule = BackupSchedule(fitting.backups, logger: self.logger)
         self.space = SpaceWait(fitting, logger: self.logger)
         self.outage = Outage(fitting, self.security, logger: self.logger)
@@ -201,7 +203,8 @@ public final class DqliteNode: Service {
                 id: id, address: advertised, directory: DirectoryID(rawValue: 0),
                 needsSecret: !socketAddress.isLoopback && !self.configuration.requiresTLS,
                 listChecksum: founders?.checksum ?? 0)
-            (node.secret, node.requiresTLS) = (self.configuration.clusterSecret, self.configuration.requiresTLS)
+            node.secret = self.configuration.clusterSecret
+            node.requiresTLS = self.configuration.requiresTLS
             node.secret?.previous = self.configuration.previousSecret
             let original = OriginalNode(
                 directory: directory, peers: PeerClient(self.configuration, self.security?.credentials))

@@ -18,7 +18,10 @@ final class HTTPServer: Sendable {
     /// The listening socket, and the open connections with the oldest first.
     private let channels = Mutex<(listener: ListeningSocket?, open: [any Channel])>((nil, []))
 
-    private init(node: DqliteNode, tasks: TaskOwner) { (self.node, self.tasks) = (node, tasks) }
+    private init(node: DqliteNode, tasks: TaskOwner) {
+        self.node = node
+        self.tasks = tasks
+    }
 
     /// Starts a server, or returns `nil` if the configuration of the node has no address for it.
     static func start(for node: DqliteNode, tasks: TaskOwner) async throws -> HTTPServer? {

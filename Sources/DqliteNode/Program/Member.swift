@@ -64,7 +64,8 @@ final class Member: Sendable {
         let greeter: Greeter
         do {
             start = try log.start
-            (start.directory, start.promise) = (node.directory, promise)
+            start.directory = node.directory
+            start.promise = promise
             greeter = try directory.makeGreeter(
                 of: node, in: start.configurations.last?.configuration, logger: logger, failed: failed)
         } catch {
@@ -79,7 +80,12 @@ final class Member: Sendable {
         let clusterLog = ClusterLog(start.configurations.last?.configuration, logger: logger)
         var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
         delegate.viewChanged = { view in
-            state.change { if view.term >= $0.view.term { ($0.view, $0.isRunning) = (view, true) } }
+            state.change {
+                if view.term >= $0.view.term {
+                    $0.view = view
+                    $0.isRunning = true
+                }
+            }
             clusterLog.changed(view)
         }
         delegate.servingChanged = { isLeading in state.change { $0.isApplierLeading = isLeading } }
@@ -95,8 +101,12 @@ final class Member: Sendable {
             driver: driver, greeter: greeter, transport: transport, peers: peers, state: state,
             failureDomain: configuration.failureDomain)
 
-        (self.membership, self.data, self.start) = (member, data, start)
-        (self.configuration, self.surroundings, self.metrics) = (configuration, surroundings, metrics)
+        self.membership = member
+        self.data = data
+        self.start = start
+        self.configuration = configuration
+        self.surroundings = surroundings
+        self.metrics = metrics
         self.maximumMessageSize = configuration.raft.maximumEntrySize + (1 << 20)
         self.uploads = Uploads(in: directory.path + "/uploads", engines: data.engines, logger: logger)
         self.enrollment = Enrollment(

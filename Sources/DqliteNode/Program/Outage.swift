@@ -15,7 +15,9 @@ final class Outage: Sendable {
     private let known: Mutex<(report: NodeReport, hasRun: Bool)> = Mutex((NodeReport(), false))
 
     init(_ configuration: DqliteNodeConfiguration, _ security: NodeSecurity?, logger: Logger) {
-        (self.configuration, self.security, self.logger) = (configuration, security, logger)
+        self.configuration = configuration
+        self.security = security
+        self.logger = logger
     }
 
     var reason: String {
@@ -49,7 +51,10 @@ final class Outage: Sendable {
     func announce(_ reason: String, as id: UInt64?, at address: SocketAddress, while wait: () async throws -> Bool)
         async throws -> Bool
     {
-        self.known.withLock { ($0.report.problem, $0.report.serverID) = (reason.printable, id ?? 0) }
+        self.known.withLock {
+            $0.report.problem = reason.printable
+            $0.report.serverID = id ?? 0
+        }
         let (configuration, metrics) = (self.configuration, NodeMetrics())
         let connections = Connections(limits: configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: configuration, logger: self.logger, connections: connections)

@@ -32,7 +32,10 @@ final class NodeMetrics: Sendable {
         private let nanoseconds = Atomic<Double>(0)
         let buckets = (0...Durations.bounds.count).map { _ in Tally() }
 
-        fileprivate init(_ timer: Timer, isKept: Bool) { (self.timer, self.isKept) = (timer, isKept) }
+        fileprivate init(_ timer: Timer, isKept: Bool) {
+            self.timer = timer
+            self.isKept = isKept
+        }
 
         /// The sum of the durations, in seconds.
         var seconds: Double { self.nanoseconds.load(ordering: .relaxed) / 1e9 }

@@ -33,7 +33,10 @@ package struct SQLParameter {
     /// The value with which SQLite compares the parameter, or `nil` if only the SQL can tell.
     package var meets: SQLValueKind?
 
-    package init(_ meaning: Meaning, shape: Shape = .value) { (self.meaning, self.shape) = (meaning, shape) }
+    package init(_ meaning: Meaning, shape: Shape = .value) {
+        self.meaning = meaning
+        self.shape = shape
+    }
 }
 
 /// The known kind of a value in a comparison.
@@ -107,8 +110,10 @@ package struct AdaptedSQL {
         var parser = ComparisonParser(tokens, parameters)
         let pieces = parser.parse().pieces
         self.pieces = parser.rules.hasChanged ? pieces.flatMap(\.flattened) : nil
-        (self.problem, self.valueCount) = (parser.rules.problem, valueCount)
-        (self.adapted, self.orderedWithText) = (parser.rules.adapted, parser.rules.orderedWithText)
+        self.problem = parser.rules.problem
+        self.valueCount = valueCount
+        self.adapted = parser.rules.adapted
+        self.orderedWithText = parser.rules.orderedWithText
         self.orderedAsText = parser.rules.orderedAsText
     }
 }

@@ -50,7 +50,9 @@ struct ComparisonParser {
     private(set) var rules = ComparisonRules()
 
     init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter]) {
-        (self.tokens, self.types, self.tables) = (tokens, types, JSONTables(tokens, isName: Self.isName))
+        self.tokens = tokens
+        self.types = types
+        self.tables = JSONTables(tokens, isName: Self.isName)
         if self.tables.hasJSONValues { self.aliases["value"] = .json }
     }
 
@@ -59,7 +61,8 @@ struct ComparisonParser {
         let result = self.contents(isNested: false).whole
         guard self.aliases.count > known else { return result }
         // A name can occur before its definition.
-        (self.position, self.rules) = (0, ComparisonRules())
+        self.position = 0
+        self.rules = ComparisonRules()
         return self.contents(isNested: false).whole
     }
 
@@ -142,7 +145,8 @@ struct ComparisonParser {
             group.whole.append(self.take())
             if Self.clauses.contains(key) { clause = key }
             if key == "select", !group.isQuery {
-                (group.isQuery, group.items) = (true, [])
+                group.isQuery = true
+                group.items = []
                 group.whole.become(.unknown)
             }
             if key != "distinct", key != "all" {
@@ -280,7 +284,8 @@ struct ComparisonParser {
             var group = self.group()
             guard !group.isQuery else { return group.whole }
             if group.items.count == 1 {
-                (group.whole.kind, group.whole.isSimple) = (group.items[0].kind, group.items[0].isSimple)
+                group.whole.kind = group.items[0].kind
+                group.whole.isSimple = group.items[0].isSimple
                 group.whole.name = group.items[0].name
             } else {
                 group.whole.become(.settled)
@@ -303,7 +308,9 @@ struct ComparisonParser {
         }
         let (name, table) = (parts.removeLast(), parts.map { $0.text + "." }.joined())
         var whole = SQLExpression(stringLiteral: first.space + table + name.text)
-        (whole.kind, whole.isSimple, whole.name) = (self.aliases[name.key] ?? .column, true, name.key)
+        whole.kind = self.aliases[name.key] ?? .column
+        whole.isSimple = true
+        whole.name = name.key
         guard name.key == "value", let index = self.tables.source(at: self.position - 1, qualifier: parts.last?.key),
             let type = self.types[index], type.shape == .array, type.meaning != .day
         else { return whole }

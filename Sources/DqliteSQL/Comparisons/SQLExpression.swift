@@ -55,8 +55,12 @@ struct SQLExpression: ExpressibleByStringInterpolation {
 
     /// Forgets what was known about the value, because an operator has changed it.
     mutating func become(_ kind: SQLValueKind, isSimple: Bool = false) {
-        (self.kind, self.isSimple, self.name) = (kind, isSimple, nil)
-        (self.parameters, self.elements, self.items) = ([], [], [])
+        self.kind = kind
+        self.isSimple = isSimple
+        self.name = nil
+        self.parameters = []
+        self.elements = []
+        self.items = []
     }
 
     struct StringInterpolation: StringInterpolationProtocol {

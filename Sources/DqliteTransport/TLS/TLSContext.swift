@@ -43,7 +43,8 @@ package final class TLSContext: Sendable {
                 throw TLSFailure("\(paths.ca) contains no root authority; add the one that has issued its certificates")
             }
             let issuer = authorities.filter { $0.subject == facts.last?.issuer }.max { $0.end < $1.end }
-            (self.own, self.authorities) = (facts[0], authorities)
+            self.own = facts[0]
+            self.authorities = authorities
             let namesFit = facts.contains { fact in authorities.contains { $0.subject == fact.issuer } }
             self.chainProblem =
                 "\(paths.certificate) is not from an authority in \(paths.ca), "
@@ -51,7 +52,8 @@ package final class TLSContext: Sendable {
                     ? "although one has the same name; or the extensions of a certificate forbid this use"
                     : "or lacks an intermediate certificate")
             let links = facts + (issuer.map { [$0] } ?? [])
-            (self.chain, self.firstToExpire) = (links, links.min { $0.end < $1.end } ?? facts[0])
+            self.chain = links
+            self.firstToExpire = links.min { $0.end < $1.end } ?? facts[0]
             if peerProtocol != nil, !self.own.allowsServer || !self.own.allowsClient {
                 throw TLSFailure(
                     "the certificate \(paths.certificate) needs the usages \"server auth\" and \"client auth\", "

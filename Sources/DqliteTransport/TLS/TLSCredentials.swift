@@ -24,7 +24,8 @@ package final class TLSCredentials: Sendable, CustomReflectable {
 
     /// - Parameter peerProtocol: The name that connections to other nodes announce, or `nil` for a client.
     package init(_ configuration: DqliteTLSConfiguration, peerProtocol: String? = nil) {
-        (self.configuration, self.peerProtocol) = (configuration, peerProtocol)
+        self.configuration = configuration
+        self.peerProtocol = peerProtocol
     }
 
     /// Returns the context for a new connection of a client. Reads the three files, but parses them only if they have
@@ -64,7 +65,8 @@ package final class TLSCredentials: Sendable, CustomReflectable {
                     peerProtocol: self.peerProtocol)
             }
         let earlier = self.state.withLock { state in
-            (state.contents, state.outcome) = (contents, outcome)
+            state.contents = contents
+            state.outcome = outcome
             return state.usable
         }
         let context = try outcome.get()

@@ -23,9 +23,10 @@
             _ encryption: NIOSSLHandler, _ own: TLSContext, isAccepting: Bool,
             established: EventLoopPromise<TLSCertificate>?
         ) {
-            (self.encryption, self.own, self.isAccepting, self.established) = (
-                encryption, own, isAccepting, established
-            )
+            self.encryption = encryption
+            self.own = own
+            self.isAccepting = isAccepting
+            self.established = established
         }
 
         func handlerRemoved(context: ChannelHandlerContext) { self.established?.fail(ChannelError.ioOnClosedChannel) }

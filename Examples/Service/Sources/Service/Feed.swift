@@ -26,7 +26,8 @@ final class Feed: ServiceLifecycle.Service {
     private let inboxes: Mutex<[String: [Int: Subscriber]]?> = Mutex([:])
 
     init(_ database: DqliteDatabase, logger: Logger = Logger(label: "feed")) {
-        (self.database, self.logger) = (database.reading(.local), logger)
+        self.database = database.reading(.local)
+self.logger = logger
     }
 
     /// Returns the cursor for a new subscriber. Call this before you load the state that the events change.

@@ -56,7 +56,9 @@ extension DqliteNodeConfiguration {
 
             /// Creates keys. Only temporary ones have a token.
             public init(id: String, secret: String, token: String? = nil) {
-                (self.id, self.secret, self.token) = (id, secret, token)
+                self.id = id
+                self.secret = secret
+                self.token = token
             }
 
             public var description: String { "keys for S3" }

@@ -60,7 +60,8 @@ extension DqliteNodeConfiguration {
         settings.heartbeatTicks = 2
         settings.electionTicks = Int((self.consensus.electionTimeout / settings.tickInterval).rounded(.up))
         settings.catchUpTicks = Int((Duration.seconds(50) / settings.tickInterval).rounded(.up))
-        (settings.pacesCatchUp, settings.shortensPromises) = (true, true)
+        settings.pacesCatchUp = true
+        settings.shortensPromises = true
         settings.leases = self.consensus.leases
         settings.maximumEntrySize = min(self.log.maximumBatchSize, Int(Int32.max))
         return settings

@@ -23,7 +23,10 @@ public struct DqliteExtension: Hashable, Sendable, ExpressibleByStringLiteral, C
     /// the same version if their results and their stored data are the same.
     public var version: Int?
 
-    public init(path: String, version: Int? = nil) { (self.path, self.version) = (path, version) }
+    public init(path: String, version: Int? = nil) {
+        self.path = path
+        self.version = version
+    }
 
     /// Creates an extension from `PATH` or `PATH@VERSION`.
     public init(stringLiteral text: String) {

@@ -17,7 +17,9 @@ public struct DqliteFunction: Sendable {
     package let resultType: Any.Type
 
     private init(_ definition: Definition, _ argumentTypes: [Any.Type], _ resultType: Any.Type) {
-        (self.definition, self.argumentTypes, self.resultType) = (definition, argumentTypes, resultType)
+        self.definition = definition
+        self.argumentTypes = argumentTypes
+        self.resultType = resultType
     }
 
     /// Creates a scalar function.

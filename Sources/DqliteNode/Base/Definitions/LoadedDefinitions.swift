@@ -10,7 +10,8 @@ package final class LoadedDefinitions: Sendable {
     package static let none = LoadedDefinitions(code: [], extensions: [])
 
     private init(code: [Definition], extensions: [DqliteExtension]) {
-        (self.code, self.extensions) = (code, extensions)
+        self.code = code
+        self.extensions = extensions
     }
 
     package convenience init(_ configuration: DqliteNodeConfiguration) {

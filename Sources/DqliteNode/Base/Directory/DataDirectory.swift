@@ -62,7 +62,8 @@ package final class DataDirectory: Sendable {
             if error.isLocked { throw DqliteNodeError(.locked, "the directory \(path) is in use by another node") }
             throw DqliteNodeError(.dataDirectory, "cannot use the directory \(path): \(error.reason)")
         }
-        (self.path, self.lock) = (path, lock)
+        self.path = path
+        self.lock = lock
         self.isLocked = Mutex(true)
     }
 
@@ -79,7 +80,8 @@ package final class DataDirectory: Sendable {
                 ? DqliteNodeError(.locked, "a node is running in the directory \(path); stop it first")
                 : DqliteNodeError(.dataDirectory, "cannot read the directory \(path): \(error.reason)")
         }
-        (self.path, self.lock) = (path, lock)
+        self.path = path
+        self.lock = lock
         self.isLocked = Mutex(false)
     }
 
@@ -152,7 +154,8 @@ package final class DataDirectory: Sendable {
     /// Durably records the cluster that the node has joined.
     func setCluster(_ cluster: ClusterID) throws(DqliteNodeError) {
         try self.changeIdentity { identity, _ in
-            (identity.clusterCreated, identity.clusterNumber) = (cluster.created, cluster.number)
+            identity.clusterCreated = cluster.created
+            identity.clusterNumber = cluster.number
         }
     }
 
@@ -163,7 +166,10 @@ package final class DataDirectory: Sendable {
 
     /// Durably gives the directory an ID that its copies lack, and drops the moves of the old one (rule 83).
     func renewID() throws(DqliteNodeError) {
-        try self.changeIdentity { ($0.directoryID, $1) = (UInt64.random(in: 1..<UInt64.max), MoveRecord()) }
+        try self.changeIdentity {
+            $0.directoryID = UInt64.random(in: 1..<UInt64.max)
+            $1 = MoveRecord()
+        }
     }
 
     /// Durably records the address to which the member has moved without this directory. An empty one undoes that.

@@ -51,9 +51,13 @@ extension EngineError {
     /// The error as a response to a client.
     package var response: Response.AnyBody {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
-        (failure.awaitedWriteLock, failure.failedStatement) = (self.awaitedWriteLock, UInt64(self.failedStatement))
-        (failure.unknownRequest, failure.isSafeToLog) = (self == .unknownRequest, !self.mayQuote)
-        (failure.end, failure.awaitsDefinition, failure.isOverload) = (self.end, self.awaitsDefinition, self.isOverload)
+        failure.awaitedWriteLock = self.awaitedWriteLock
+        failure.failedStatement = UInt64(self.failedStatement)
+        failure.unknownRequest = self == .unknownRequest
+        failure.isSafeToLog = !self.mayQuote
+        failure.end = self.end
+        failure.awaitsDefinition = self.awaitsDefinition
+        failure.isOverload = self.isOverload
         if self.mentionsChanges { failure.message = FailureResponse.changesPrefix + self.message }
         return .failure(failure)
     }

@@ -33,7 +33,9 @@ package struct SnapshotError: StorageError, Hashable, Sendable, CustomStringConv
     package let lacksSpace: Bool
 
     package init(_ code: Code, _ message: String, cause: (any Error)? = nil) {
-        (self.code, self.message, self.lacksSpace) = (code, message, cause?.isLackOfSpace ?? false)
+        self.code = code
+        self.message = message
+        self.lacksSpace = cause?.isLackOfSpace ?? false
     }
 
     package var description: String { self.message }

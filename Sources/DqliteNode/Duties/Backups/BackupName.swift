@@ -35,9 +35,13 @@ extension BackupName {
             return nil
         }
         var parts = tm()
-        (parts.tm_year, parts.tm_mon, parts.tm_mday) = (CInt(fields[1]) - 1900, CInt(fields[2]) - 1, CInt(fields[3]))
+        parts.tm_year = CInt(fields[1]) - 1900
+        parts.tm_mon = CInt(fields[2]) - 1
+        parts.tm_mday = CInt(fields[3])
         let clock = CInt(fields[4])
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (clock / 10000, clock / 100 % 100, clock % 100)
+        parts.tm_hour = clock / 10000
+        parts.tm_min = clock / 100 % 100
+        parts.tm_sec = clock % 100
         self.init(number: fields[0], time: Int(timegm(&parts)))
         guard self.description == text else { return nil }
     }

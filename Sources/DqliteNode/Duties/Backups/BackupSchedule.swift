@@ -11,7 +11,8 @@ final class BackupSchedule: Sendable {
     private let timer: Mutex<BackupTimer>
 
     init(_ settings: DqliteNodeConfiguration.Backups, logger: Logger) {
-        (self.settings, self.logger) = (settings, logger)
+        self.settings = settings
+        self.logger = logger
         self.timer = Mutex(BackupTimer(interval: settings.interval))
     }
 

@@ -21,8 +21,12 @@ public struct DqliteBackupTime: Hashable, Comparable, Sendable, LosslessStringCo
         guard let match = text.trimmed.wholeMatch(of: pattern.asciiOnlyDigits()) else { return nil }
         func number(_ digits: Substring?) -> CInt { digits.flatMap { CInt($0) } ?? 0 }
         var parts = tm()
-        (parts.tm_year, parts.tm_mon, parts.tm_mday) = (number(match.1) - 1900, number(match.2) - 1, number(match.3))
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (number(match.4), number(match.5), number(match.6))
+        parts.tm_year = number(match.1) - 1900
+        parts.tm_mon = number(match.2) - 1
+        parts.tm_mday = number(match.3)
+        parts.tm_hour = number(match.4)
+        parts.tm_min = number(match.5)
+        parts.tm_sec = number(match.6)
         let written = [parts.tm_mon, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec]
         // The call turns an impossible date into another one.
         let seconds = Int64(timegm(&parts))

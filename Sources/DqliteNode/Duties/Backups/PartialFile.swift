@@ -35,7 +35,8 @@ package final class PartialFile: Sendable {
             try? Files.remove(lock.path)
             throw error
         }
-        (self.path, self.lock) = (path, lock)
+        self.path = path
+        self.lock = lock
     }
 
     /// Deletes the file if it is incomplete. Call this in any case.

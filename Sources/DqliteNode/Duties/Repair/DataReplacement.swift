@@ -21,8 +21,11 @@ final class DataReplacement: Sendable {
     private let formerMembers = Mutex<[String]>([])
 
     init(_ configuration: DqliteNodeConfiguration, peers: PeerClient, logger: Logger) {
-        (self.id, self.address) = ((configuration.id, configuration.defaultID), configuration.ownAddress)
-        (self.addressesToJoin, self.peers, self.logger) = (configuration.start.addressesToJoin, peers, logger)
+        self.id = (configuration.id, configuration.defaultID)
+        self.address = configuration.ownAddress
+        self.addressesToJoin = configuration.start.addressesToJoin
+        self.peers = peers
+        self.logger = logger
     }
 
     /// The addresses of the members, as the node knew them before it found damage.

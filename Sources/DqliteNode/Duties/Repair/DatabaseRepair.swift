@@ -40,7 +40,10 @@ struct DatabaseRepair: Sendable {
             start = try await blocking { try engine.closeDamaged(key) }
             return start != nil
         }
-        (self.key, self.transfers, self.engine, self.oldestStart) = (key, transfers, engine, start!)
+        self.key = key
+        self.transfers = transfers
+        self.engine = engine
+        self.oldestStart = start!
     }
 
     private var member: Membership { self.transfers.member }

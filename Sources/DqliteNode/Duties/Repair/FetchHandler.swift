@@ -24,7 +24,8 @@ final class FetchHandler: ChannelInboundHandler, RemovableChannelHandler {
     init(
         open: @escaping @Sendable (String) throws(SnapshotError) -> RaftSnapshot, ended: @escaping @Sendable () -> Void
     ) {
-        (self.open, self.ended) = (open, ended)
+        self.open = open
+        self.ended = ended
     }
 
     func handlerAdded(context: ChannelHandlerContext) {

@@ -14,7 +14,10 @@ final class FileScan: Sendable {
     /// Whether a client has asked for a scan, and is waiting for the result.
     private let isRequested = Atomic<Bool>(false)
 
-    init(_ member: Membership, _ data: LocalData) { (self.member, self.data) = (member, data) }
+    init(_ member: Membership, _ data: LocalData) {
+        self.member = member
+        self.data = data
+    }
 
     /// Scans without pauses, for a client.
     func scanNow() async throws(EngineError) {

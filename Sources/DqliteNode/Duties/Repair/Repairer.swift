@@ -14,7 +14,9 @@ final class Repairer: Sendable {
     private let maximumLogSize: Int
 
     init(_ transfers: ReplicaTransfers, tasks: TaskOwner, maximumLogSize: Int) {
-        (self.transfers, self.tasks, self.maximumLogSize) = (transfers, tasks, maximumLogSize)
+        self.transfers = transfers
+        self.tasks = tasks
+        self.maximumLogSize = maximumLogSize
     }
 
     private var member: Membership { self.transfers.member }

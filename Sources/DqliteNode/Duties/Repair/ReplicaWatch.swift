@@ -79,7 +79,10 @@ struct ReplicaWatch: Sendable {
             if round.isAccepted || !confirmed.isEmpty {
                 let disputed = confirmed.filter { $0.majority?.contains(self.member.id.rawValue) != true }.map(
                     \.database)
-                self.member.state.change { ($0.isDisputed, $0.disputedDatabases) = (!round.isAccepted, Set(disputed)) }
+                self.member.state.change {
+                    $0.isDisputed = !round.isAccepted
+                    $0.disputedDatabases = Set(disputed)
+                }
             }
             if isSettled, round.isAccepted || .now - withoutLeader > .seconds(3) {
                 self.member.driver.awaitsComparison.store(false, ordering: .relaxed)

@@ -13,7 +13,9 @@ final class SpaceWait: Sendable {
     private let last = Mutex<(pause: Duration, end: ContinuousClock.Instant)?>(nil)
 
     init(_ configuration: DqliteNodeConfiguration, backoff: Backoff = Duty.backoff, logger: Logger) {
-        (self.needed, self.backoff, self.logger) = (2 * configuration.storage.logSegmentSize, backoff, logger)
+        self.needed = 2 * configuration.storage.logSegmentSize
+        self.backoff = backoff
+        self.logger = logger
     }
 
     /// Waits until the failed work is worth another attempt. Returns `false` if the service has ended first.

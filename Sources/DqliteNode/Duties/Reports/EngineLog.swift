@@ -8,7 +8,8 @@ struct EngineLog: Sendable {
     private let sessions: SessionLog
 
     init(logger: Logger, metrics: NodeMetrics) {
-        (self.logger, self.writes) = (logger, LargeWriteLog(logger: logger))
+        self.logger = logger
+        self.writes = LargeWriteLog(logger: logger)
         self.sessions = SessionLog(logger: logger, metrics: metrics)
     }
 

@@ -12,13 +12,15 @@ struct Figure: Sendable {
     ///
     /// - Parameter always: Whether a node also knows the value while its files are closed.
     init(label: String, _ help: String, always: Bool = false, value: @escaping @Sendable (NodeReport) -> Double?) {
-        (self.label, self.help) = (label, help)
+        self.label = label
+        self.help = help
         self.samples = { report in (always || !report.waiting ? value(report) : nil).map { [(nil, $0)] } ?? [] }
     }
 
     /// Defines a figure about each member to which the node sends entries.
     private init(label: String, _ help: String, member value: @escaping @Sendable (MemberReport) -> Double) {
-        (self.label, self.help) = (label, help)
+        self.label = label
+        self.help = help
         self.samples = { $0.members.filter(\.follows).map { ($0.address, value($0)) } }
     }
 

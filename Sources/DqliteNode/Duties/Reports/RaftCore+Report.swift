@@ -21,9 +21,12 @@ extension RaftCore {
         report.members = self.raft.configuration.servers.map { server in
             var member = MemberReport(
                 serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
-            (member.awaitsVote, member.automatic) = (server.awaitsVote, server.isAutomatic)
+            member.awaitsVote = server.awaitsVote
+            member.automatic = server.isAutomatic
             guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
-            (member.follows, member.needsSnapshot, member.damaged) = (true, peer.needsSnapshot, !peer.isHealthy)
+            member.follows = true
+            member.needsSnapshot = peer.needsSnapshot
+            member.damaged = !peer.isHealthy
             member.lag = report.commitIndex - min(report.commitIndex, peer.stored.rawValue)
             member.silenceMilliseconds = self.silence(of: peer, now: now).wholeMilliseconds
             return member
@@ -42,8 +45,10 @@ extension RaftCore {
 extension Membership {
     func identify(in report: inout NodeReport) {
         let cluster = self.greeter.cluster
-        (report.address, report.failureDomain) = (self.address, self.failureDomain)
-        (report.clusterNumber, report.clusterID) = (cluster?.number ?? 0, cluster?.description ?? "")
+        report.address = self.address
+        report.failureDomain = self.failureDomain
+        report.clusterNumber = cluster?.number ?? 0
+        report.clusterID = cluster?.description ?? ""
     }
 
     /// Returns the report without the parts that need the disk or the engine.

@@ -73,9 +73,11 @@ struct Reporter: Sendable {
 extension NodeReport {
     /// Adds the versions of the programs, and the disk of a data directory. Blocks on disk I/O.
     mutating func describeMachine(of directory: String) {
-        (self.programVersion, self.sqliteVersion) = (Release.programVersion, SQLiteVersion.running)
+        self.programVersion = Release.programVersion
+        self.sqliteVersion = SQLiteVersion.running
         if let disk = DiskSpace(at: directory) {
-            (self.diskFree, self.diskSize) = (UInt64(disk.free), UInt64(disk.size))
+            self.diskFree = UInt64(disk.free)
+            self.diskSize = UInt64(disk.size)
         }
     }
 }

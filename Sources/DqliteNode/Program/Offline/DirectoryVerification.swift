@@ -70,7 +70,8 @@ package struct DirectoryVerification: Sendable {
         if try Files.exists(directory.damaged) {
             self.notes.append("\(path)/damaged has the files that the node is replacing; they were not checked")
         }
-        (self.problems, self.notes) = (self.problems.map(\.printable), self.notes.map(\.printable))
+        self.problems = self.problems.map(\.printable)
+        self.notes = self.notes.map(\.printable)
     }
 
     private mutating func checkIdentity(of directory: DataDirectory) {

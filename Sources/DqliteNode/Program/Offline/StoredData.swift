@@ -47,7 +47,9 @@ struct StoredData {
     ///   - directory: The directory in which to look for an interrupted installation.
     init(path: (String) -> String, directory: DataDirectory, work: WorkProgress = WorkProgress()) throws {
         self.work = work
-        (self.logPath, self.databasesPath, self.checksumsPath) = (path("log"), path("databases"), path("checksums"))
+        self.logPath = path("log")
+        self.databasesPath = path("databases")
+        self.checksumsPath = path("checksums")
         self.log = try LogRemains(directory: self.logPath)
         self.checkpoints = self.log.checkpoints
         do {
@@ -122,7 +124,10 @@ struct StoredData {
                 if part.isFirst { unfinished[database] = nil }
                 unfinished[database, default: []].append(change)
                 guard part.isLast, var parts = unfinished.removeValue(forKey: database) else { continue }
-                for position in parts.indices { (parts[position].index, parts[position].size) = (index, change.size) }
+                for position in parts.indices {
+                    parts[position].index = index
+                    parts[position].size = change.size
+                }
                 self.changes[database, default: []] += parts
             }
         }

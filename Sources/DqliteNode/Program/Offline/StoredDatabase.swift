@@ -49,8 +49,15 @@ struct StoredDatabase {
         } catch {
             problem = error.message
         }
-        (self.data, self.key, self.path, self.record, self.changes) = (data, key, path, record, changes)
-        (self.saved, self.file, self.fileProblem, self.hasContent) = (saved, file, problem, hasContent)
+        self.data = data
+        self.key = key
+        self.path = path
+        self.record = record
+        self.changes = changes
+        self.saved = saved
+        self.file = file
+        self.fileProblem = problem
+        self.hasContent = hasContent
 
         // The file can be longer than the database, and a crash can tear its header.
         let available = (file?.size ?? 0) / PageFile.pageSize

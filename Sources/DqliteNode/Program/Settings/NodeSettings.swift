@@ -26,8 +26,12 @@ package struct NodeSettings: Sendable {
         self.tls = node.tls ?? DqliteTLSConfiguration(certificate: "", key: "", ca: "")
         switch node.start {
         case .members(let members): self.members = members
-        case .membersNamed(let names, let count): (self.members, self.memberCount) = (names, count)
-        case .join(let addresses, let role): (self.join, self.role) = (addresses, role)
+        case .membersNamed(let names, let count):
+            self.members = names
+            self.memberCount = count
+        case .join(let addresses, let role):
+            self.join = addresses
+            self.role = role
         case .automatic, .bootstrap, .wait: break
         }
     }

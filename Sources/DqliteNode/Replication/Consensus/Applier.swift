@@ -211,7 +211,8 @@ package final class Applier: Sendable {
             self.stepDownEarly(engine)
         }
         let wakes = self.state.withLock { state in
-            (state.isDraining, state.obstacle) = (false, obstacle)
+            state.isDraining = false
+            state.obstacle = obstacle
             return !mayWait && state.items.first?.mayWait ?? false
         }
         if wakes { self.condition.withLock { self.condition.signal() } }

@@ -34,7 +34,8 @@ struct ApplyWatch {
         self.applied = applied
         let hangs = self.waited >= Self.limitWithoutObstacle
         guard self.waited >= Self.limits.yielding, obstacle != nil || hangs else {
-            (self.yields, self.problem) = (false, nil)
+            self.yields = false
+            self.problem = nil
             return
         }
         self.yields = true

@@ -44,7 +44,10 @@ final class DriverInbox: Sendable {
     /// - Parameter isDue: Whether the thread's deadline has passed.
     func take(isDue: Bool) -> (events: [RaftCore.Event]?, isStopped: Bool) {
         self.state.withLock { state in
-            defer { (state.events, state.isWoken) = ([], false) }
+            defer {
+                state.events = []
+                state.isWoken = false
+            }
             state.isBusy = !state.events.isEmpty
             let acts = !state.isStopped && (state.isBusy || state.isWoken || isDue)
             return (acts ? state.events : nil, state.isStopped)

@@ -50,7 +50,8 @@ extension RaftCore {
         let isBlocked = self.shortages.log.exists && self.storage.isStalled
         self.raft.capacity.log = isBlocked ? 0 : log.room
         self.raft.capacity.logIsFull = isBlocked || log.failure != nil
-        (self.raft.capacity.files, self.raft.capacity.reservesGrowth) = (offered, true)
+        self.raft.capacity.files = offered
+        self.raft.capacity.reservesGrowth = true
         self.shortages.files = files
         if let failure = log.failure {
             // A follower rejects nothing, because the leader sends only entries that fit.
@@ -147,7 +148,10 @@ extension RaftCore {
     }
 
     private mutating func watchWaitingEntry() {
-        if !self.storage.isStalled { (self.shortages.entryWait, self.shortages.overdueIndex) = (nil, .zero) }
+        if !self.storage.isStalled {
+            self.shortages.entryWait = nil
+            self.shortages.overdueIndex = .zero
+        }
         let interval = self.settings.raft.tickInterval
         self.shortages.entryWait = self.shortages.entryWait.map { $0 + interval }
         // An entry stays uncommitted if the leader has relied on space that another program has taken since.

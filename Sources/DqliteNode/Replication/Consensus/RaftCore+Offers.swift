@@ -48,7 +48,8 @@ extension RaftCore {
                 if isWanted { self.offers.receiving = offer.term }
                 self.actions.done.append { offer.reply(isWanted) }
             }
-            (self.offers.unanswered, self.offers.wanted) = ([], nil)
+            self.offers.unanswered = []
+            self.offers.wanted = nil
         }
         if let term = self.offers.receiving, term < self.raft.term {
             self.actions.abandonsSnapshotsBefore = self.raft.term

@@ -437,7 +437,8 @@ package struct RaftCore: Sendable {
             self.leadingTerm = nil
             work.items.append(.stepDown(self.proposals.map(\.completion)))
             self.proposals.removeAll()
-            (self.lastContact, self.firstAttempt) = ([:], [:])
+            self.lastContact = [:]
+            self.firstAttempt = [:]
             // A leader that has removed itself steps down when the change is committed. In that case, the change has
             // succeeded.
             if let change = self.change, change.index.map({ $0 > self.raft.commitIndex }) ?? true {

@@ -124,7 +124,10 @@ extension PeerHello {
     /// The cluster of the node, or `nil` if the node does not belong to one yet.
     var cluster: ClusterID? {
         get { self.clusterNumber == 0 ? nil : ClusterID(created: self.clusterCreated, number: self.clusterNumber) }
-        set { (self.clusterCreated, self.clusterNumber) = (newValue?.created ?? 0, newValue?.number ?? 0) }
+        set {
+            self.clusterCreated = newValue?.created ?? 0
+            self.clusterNumber = newValue?.number ?? 0
+        }
     }
 
     /// The newest version that the node supports.

@@ -17,7 +17,10 @@ struct PeerClient: Sendable {
 
     /// Creates the client of a program that is no node.
     init(dial: @escaping DqliteNodeConfiguration.Dial, usesTLS: Bool) {
-        (self.dial, self.dialPeer, self.usesTLS, self.eventLoops) = (dial, dial, usesTLS, PeerEventLoop.group)
+        self.dial = dial
+        self.dialPeer = dial
+        self.usesTLS = usesTLS
+        self.eventLoops = PeerEventLoop.group
     }
 
     /// - Parameter credentials: The certificates of the node, or `nil` if it has none.
@@ -27,8 +30,10 @@ struct PeerClient: Sendable {
             guard let tls else { return plain }
             return Connector.encrypting(plain, tls, isForPeer: isForPeer) { credentials?.current }
         }
-        (self.dial, self.dialPeer) = (dialing(isForPeer: false), dialing(isForPeer: true))
-        (self.usesTLS, self.eventLoops) = (tls != nil, configuration.eventLoops)
+        self.dial = dialing(isForPeer: false)
+        self.dialPeer = dialing(isForPeer: true)
+        self.usesTLS = tls != nil
+        self.eventLoops = configuration.eventLoops
     }
 
     /// Returns the response of the node at an address.

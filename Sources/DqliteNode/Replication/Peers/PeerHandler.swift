@@ -59,7 +59,8 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         receiver: any PeerReceiver, timeout: Duration, isCertified: Bool = false, logger: Logger,
         admitted: @escaping (any Channel) -> Bool = { _ in true }
     ) {
-        (self.isCertified, self.admitted) = (isCertified, admitted)
+        self.isCertified = isCertified
+        self.admitted = admitted
         self.receiver = receiver
         self.timeout = TimeAmount(timeout)
         self.logger = logger
@@ -169,7 +170,8 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         defer { self.mark = MessageMark() }
         switch message {
         case .raft(.appendEntries(var append)):
-            (append.round, append.promise) = (self.mark.round, self.mark.promise)
+            append.round = self.mark.round
+            append.promise = self.mark.promise
             append.previousChecksum = self.mark.previousChecksum
             append.report = self.mark.report
             return .raft(.appendEntries(append))

@@ -128,7 +128,8 @@ final class PeerLink: @unchecked Sendable {
                 guard case .open(let old) = self.state, let current = self.greeting, other.address == current.address,
                     other.directoryID == current.directoryID, other.moves == current.moves
                 else { return channel.close(promise: nil) }
-                (self.address, self.bulk) = (known.address, [])
+                self.address = known.address
+                self.bulk = []
                 self.opened(channel, to: other)
                 old.close(promise: nil)
             }
@@ -263,7 +264,8 @@ final class PeerLink: @unchecked Sendable {
         }
         self.state = .open(channel)
         self.pause = nil
-        (self.failures, self.probes) = (0, 0)
+        self.failures = 0
+        self.probes = 0
         self.lastFailure.withLock { $0 = nil }
         self.lastGreeting.withLock { $0 = other }
         self.reached(self.id, self.address)

@@ -61,7 +61,8 @@ package final class PeerTransport: RaftTransport {
             let others = self.reports.keys.filter { self.members[$0] == nil }
             let surplus = max(0, others.count - PeerTransport.maximumNonmembers)
             for node in others.filter({ !recent.contains($0) }).sorted().prefix(surplus) {
-                (self.reports[node], self.reached[node]) = (nil, nil)
+                self.reports[node] = nil
+                self.reached[node] = nil
                 self.links.removeValue(forKey: node)?.stop()
             }
         }

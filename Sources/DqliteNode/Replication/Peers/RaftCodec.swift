@@ -295,7 +295,8 @@ extension RoundMark {
             capacity.cannotApply = self.flags & Self.cannotApply != 0
             capacity.logIsFull = self.flags & Self.logIsFull != 0
             capacity.reservesGrowth = self.flags & Self.reservesGrowth != 0
-            (capacity.log, capacity.files) = (size(at: Self.shifts.log), size(at: Self.shifts.files))
+            capacity.log = size(at: Self.shifts.log)
+            capacity.files = size(at: Self.shifts.files)
             return capacity
         }
         set {

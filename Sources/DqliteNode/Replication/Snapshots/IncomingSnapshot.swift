@@ -232,7 +232,8 @@ final class IncomingSnapshot: SnapshotStorage {
 
     func discard() {
         self.state.withLock { state in
-            (state.file, state.reservation) = (nil, nil)
+            state.file = nil
+            state.reservation = nil
             guard !state.isOver else { return }
             state.isOver = true
             // If this fails, the node cannot receive another snapshot until a restart removes the files.

@@ -63,7 +63,8 @@ struct SnapshotSenderMachine {
         case .success(.fileEnd(let intent, let digest, let definitions)):
             self.state = .sent(chunkAt: nil)
             var end = SnapshotFileEnd(intent: intent.rawValue)
-            (end.digest, end.definitions) = (digest, definitions)
+            end.digest = digest
+            end.definitions = definitions
             return .send(.fileEnd(end))
         case .success(.end(let newestIntent)):
             self.state = .finishing

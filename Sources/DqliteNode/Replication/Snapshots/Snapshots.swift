@@ -42,8 +42,10 @@ package final class Snapshots: Sendable {
         step: @escaping InstallationStepHook
     ) {
         self.settings = settings
-        (self.senders, self.installers) = (senders, installers)
-        (self.disk, self.step) = (disk, step)
+        self.senders = senders
+        self.installers = installers
+        self.disk = disk
+        self.step = step
     }
 
     package func serve(_ member: any SnapshotMember) { self.state.withLock { $0.member = member } }

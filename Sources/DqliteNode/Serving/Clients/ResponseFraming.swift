@@ -23,7 +23,8 @@ enum ResponseFraming: Sendable {
         case .dqlite(let revision): return buffer.writeDqliteResponse(response, revision: revision)
         case .protobuf(let requestID, let appliedIndex, let newest):
             var envelope = Response(requestID: requestID, anyBody: response)
-            (envelope.appliedIndex, envelope.commitIndex) = (appliedIndex, newest?.value ?? 0)
+            envelope.appliedIndex = appliedIndex
+            envelope.commitIndex = newest?.value ?? 0
             buffer.writeEnvelope(envelope)
             if case .failure = response { return false }
             return true

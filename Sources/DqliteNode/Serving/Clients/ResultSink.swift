@@ -79,7 +79,8 @@ final class ResultSink: SessionSink, PausedResult {
     func begin(_ framing: ResponseFraming, window: UInt64 = .max, omitsResult: Bool = false) {
         self.state.withLock { state in
             state = State()
-            (state.framing, state.omitsResult) = (framing, omitsResult)
+            state.framing = framing
+            state.omitsResult = omitsResult
             state.window = ResultWindow(granted: window)
         }
     }

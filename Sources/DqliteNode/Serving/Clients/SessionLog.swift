@@ -12,7 +12,10 @@ final class SessionLog: Sendable {
     private let rate = LogRate<Kind>()
     private let metrics: NodeMetrics?
 
-    init(logger: Logger, metrics: NodeMetrics? = nil) { (self.logger, self.metrics) = (logger, metrics) }
+    init(logger: Logger, metrics: NodeMetrics? = nil) {
+        self.logger = logger
+        self.metrics = metrics
+    }
 
     func log(_ event: SessionEvent) {
         switch event {

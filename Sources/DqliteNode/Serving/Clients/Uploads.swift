@@ -49,7 +49,9 @@ final class Uploads: Sendable {
 
     /// Removes the files that an earlier process has left in the directory.
     init(in directory: String, engines: EngineSlot, logger: Logger) {
-        (self.directory, self.engines, self.logger) = (directory, engines, logger)
+        self.directory = directory
+        self.engines = engines
+        self.logger = logger
         try? Files.removeTree(directory)
     }
 
@@ -189,7 +191,8 @@ final class Uploads: Sendable {
                     file.path, orCopyTo: file.path + ".copy", interruption: file.interruption,
                     definitions: definitions, reindexes: file.first.reindexes
                 ) { found, rebuilt in
-                    (record, response.rebuiltIndexes) = (found, rebuilt)
+                    record = found
+                    response.rebuiltIndexes = rebuilt
                     guard !rebuilt.isEmpty else { return }
                     self.logger.warning(
                         "Rebuilding indexes that do not match their tables",

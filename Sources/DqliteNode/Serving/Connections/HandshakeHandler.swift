@@ -33,8 +33,13 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         limit: Duration, connections: Connections, node: NodeState? = nil, peers: (any PeerReceiver)?,
         requiresTLS: Bool = false, movePeer: @escaping TLSDetector.MovePeer = { _, _ in false }, logger: Logger
     ) {
-        (self.limit, self.connections, self.node, self.peers) = (limit, connections, node, peers)
-        (self.requiresTLS, self.movePeer, self.logger) = (requiresTLS, movePeer, logger)
+        self.limit = limit
+        self.connections = connections
+        self.node = node
+        self.peers = peers
+        self.requiresTLS = requiresTLS
+        self.movePeer = movePeer
+        self.logger = logger
     }
 
     convenience init(

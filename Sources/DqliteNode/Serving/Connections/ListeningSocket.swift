@@ -17,7 +17,8 @@ struct ListeningSocket: Sendable {
     private let isBorrowed: Bool
 
     init(_ channel: any Channel, isBorrowed: Bool = false) async {
-        (self.channel, self.isBorrowed) = (channel, isBorrowed)
+        self.channel = channel
+        self.isBorrowed = isBorrowed
         try? await channel.eventLoop.submit {
             // NIO lets child processes inherit its sockets.
             _ = channel.withDescriptor { fcntl($0, F_SETFD, FD_CLOEXEC) }

@@ -41,7 +41,8 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
     private var isDone = false
 
     init(_ tls: TLSContext, movePeer: @escaping MovePeer = { _, _ in false }) {
-        (self.tls, self.movePeer) = (tls, movePeer)
+        self.tls = tls
+        self.movePeer = movePeer
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

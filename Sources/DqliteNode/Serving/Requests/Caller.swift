@@ -74,7 +74,8 @@ package struct Caller: Sendable {
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
             return response
         }
-        (response.exactlyOnceSession, response.clusterNumber) = (number, configuration.cluster?.number ?? 0)
+        response.exactlyOnceSession = number
+        response.clusterNumber = configuration.cluster?.number ?? 0
         return response
     }
 

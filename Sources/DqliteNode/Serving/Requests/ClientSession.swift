@@ -26,7 +26,10 @@ package final class ClientSession: Sendable {
     private let check = Mutex(Check())
 
     init(_ storage: any StorageSession, database: String, caller: Caller, isStateless: Bool = false) {
-        (self.storage, self.database, self.caller, self.isStateless) = (storage, database, caller, isStateless)
+        self.storage = storage
+        self.database = database
+        self.caller = caller
+        self.isStateless = isStateless
     }
 
     /// Keeps a stateless session open until its next request runs. Returns `false` if the engine has closed the idle

@@ -23,16 +23,26 @@ package struct RequestEnvelope: Sendable {
     private static let begin = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
 
     package init(header: RequestHeader, body: ByteBuffer) {
-        (self.header, self.body) = (header, body)
+        self.header = header
+        self.body = body
         if header.anyKind == .atomicBatch || header.anyKind == .optimisticBatch {
-            (self.header.anyKind, self.isBatch, self.checksReads) = (.querySQL, true, header.anyKind != .atomicBatch)
+            self.header.anyKind = .querySQL
+            self.isBatch = true
+            self.checksReads = header.anyKind != .atomicBatch
         }
-        if header.anyKind == .replay { (self.header.anyKind, self.turn) = (.execSQL, .replays) }
+        if header.anyKind == .replay {
+            self.header.anyKind = .execSQL
+            self.turn = .replays
+        }
         if header.anyKind == .beginTurn, case .beginTurn(let begin)? = try? self.decodedBody() {
-            (self.header.anyKind, self.turn, self.body) = (.execSQL, .begins(ticket: begin.ticket), Self.begin)
+            self.header.anyKind = .execSQL
+            self.turn = .begins(ticket: begin.ticket)
+            self.body = Self.begin
         }
         if header.anyKind == .resumeSession, case .resumeSession(let resume)? = try? self.decodedBody() {
-            (self.header.anyKind, self.resumedState, self.body) = (.execSQL, resume.state, ByteBuffer())
+            self.header.anyKind = .execSQL
+            self.resumedState = resume.state
+            self.body = ByteBuffer()
         }
         // A request that cannot be decoded stays as it is, and fails when it runs.
         guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,

@@ -32,8 +32,10 @@ package struct RequestScheduler {
         package func context(at now: NIODeadline) -> RequestContext {
             let timeout = self.deadline.map { max(Duration($0 - now), .zero) }
             var context = RequestContext(self.envelope.header, timeout: timeout)
-            (context.isBatch, context.checksReads) = (self.envelope.isBatch, self.envelope.checksReads)
-            (context.turn, context.resumedState) = (self.envelope.turn, self.envelope.resumedState)
+            context.isBatch = self.envelope.isBatch
+            context.checksReads = self.envelope.checksReads
+            context.turn = self.envelope.turn
+            context.resumedState = self.envelope.resumedState
             return context
         }
 

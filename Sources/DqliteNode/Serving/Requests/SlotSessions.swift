@@ -79,6 +79,7 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
     /// Closes all sessions, which rolls back their transactions.
     package mutating func close() {
         for sink in self.sinks.values { sink.session.close() }
-        (self.sinks, self.isClosed) = ([:], true)
+        self.sinks = [:]
+        self.isClosed = true
     }
 }

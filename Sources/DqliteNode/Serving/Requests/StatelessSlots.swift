@@ -13,7 +13,8 @@ struct StatelessSlots {
         let isWrite: Bool
 
         init(_ envelope: RequestEnvelope) {
-            (self.database, self.isWrite) = (envelope.header.database, envelope.isWrite)
+            self.database = envelope.header.database
+            self.isWrite = envelope.isWrite
         }
     }
 
@@ -75,7 +76,8 @@ struct StatelessSlots {
     /// Ends the request in a slot. Returns the ID of the request that now runs there, if any.
     mutating func finish(_ slot: Int) -> UInt64? {
         let next = self.passPermit(of: slot)
-        (self.slots[slot].request, self.slots[slot].hasPermit) = (next, next != nil)
+        self.slots[slot].request = next
+        self.slots[slot].hasPermit = next != nil
         return next
     }
 

@@ -35,7 +35,8 @@ final class NodeSecurity: Sendable, CustomReflectable {
     init?(_ configuration: DqliteNodeConfiguration) {
         guard let tls = configuration.tls else { return nil }
         self.credentials = TLSCredentials(tls, peerProtocol: ClientHello.peerProtocol(from: configuration.ownAddress))
-        (self.mode, self.permissionsFile) = (configuration.tlsMode, configuration.permissionsFile)
+        self.mode = configuration.tlsMode
+        self.permissionsFile = configuration.permissionsFile
         self.hasSecret = configuration.secret != nil
         self.needsMark = configuration.requiresTLS && configuration.secret == nil && !configuration.seeds.isEmpty
         let address = configuration.advertisedAddress ?? configuration.address

@@ -8,7 +8,10 @@ import Logging
 extension BackupKeeper {
     /// Runs when the writer of this member ends.
     func endBackup(hasSuccessor: Bool) {
-        self.status.change { ($0.isLeading, $0.errors[.listing]) = (false, nil) }
+        self.status.change {
+            $0.isLeading = false
+            $0.errors[.listing] = nil
+        }
         #if PlantedDefects
             if PlantedDefect.current == .storesOnlyAsLeader { return }
         #endif

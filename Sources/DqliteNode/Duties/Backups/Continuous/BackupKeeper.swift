@@ -12,7 +12,9 @@ struct BackupKeeper: Sendable {
     let status = Watchers(BackupStatus())
 
     init(member: Membership, data: LocalData, settings: DqliteNodeConfiguration.ContinuousBackup) {
-        (self.member, self.data, self.settings) = (member, data, settings)
+        self.member = member
+        self.data = data
+        self.settings = settings
         self.zlib = settings.isEnabled ? Zlib(names: settings.zlibNames) : nil
     }
 

@@ -87,7 +87,10 @@ extension BackupWriter {
             try self.checkCopy()
             guard let part else { return nil }
             // Pages beyond the first size are changes too.
-            if first == 1 { (content.link.index, end) = (part.index.rawValue, part.pageCount) }
+            if first == 1 {
+                content.link.index = part.index.rawValue
+                end = part.pageCount
+            }
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
             let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
             let (bytes, sizes) = try await blocking { [zlib = self.zlib?.thorough, records = part.records] in

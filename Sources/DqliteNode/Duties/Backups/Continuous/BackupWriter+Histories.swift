@@ -37,7 +37,10 @@ extension BackupWriter {
         try await self.storage.put(names.name(ofClaim: self.term.rawValue), bytes: [])
         try await self.confirmTerm()
         let claims: [String] = ((claimed?.claims ?? []) + [self.term.rawValue]).map(names.name(ofClaim:))
-        self.shared.withLock { ($0.names, $0.claims) = (names, claims) }
+        self.shared.withLock {
+            $0.names = names
+            $0.claims = claims
+        }
     }
 
     /// Deletes the claims once a round is stored. In a partial copy of the location, they would attract a new history.
@@ -72,10 +75,14 @@ extension BackupWriter {
             }
             let newest = Newest(round: round, databases: content?.databases ?? [])
             try await self.findLosses(of: newest, in: history)
-            self.shared.withLock { ($0.names, $0.isInherited) = (History(label: history.label), true) }
+            self.shared.withLock {
+                $0.names = History(label: history.label)
+                $0.isInherited = true
+            }
             self.newest.change { $0 = newest }
             return self.keeper.status.change {
-                ($0.storedTime, $0.oldestTime) = (round.time, history.moments.first?.time)
+                $0.storedTime = round.time
+                $0.oldestTime = history.moments.first?.time
             }
         }
     }
@@ -118,7 +125,11 @@ extension BackupWriter {
         let former = self.shared.withLock { exchange(&$0, with: Shared(self.cluster)) }.names
         self.log(conflict, in: former)
         self.newest.change { $0 = nil }
-        self.keeper.status.change { ($0.storedIndex, $0.storedTime, $0.oldestTime) = (nil, nil, nil) }
+        self.keeper.status.change {
+            $0.storedIndex = nil
+            $0.storedTime = nil
+            $0.oldestTime = nil
+        }
         self.report(others: [former])
     }
 
@@ -200,7 +211,8 @@ extension BackupWriter {
         let lost = try await self.storage.losses(among: newest.databases, in: history)
         let isListed = history.allRounds.contains(newest.round)
         self.shared.withLock { shared in
-            (shared.lost, shared.missingRound) = (lost.byKey.mapValues(\.fullCopySince), isListed ? nil : newest.round)
+            shared.lost = lost.byKey.mapValues(\.fullCopySince)
+            shared.missingRound = isListed ? nil : newest.round
         }
         if !isListed || !lost.isEmpty { self.keeper.status.change { $0.storedIndex = nil } }
         guard let first = lost.first else { return }

@@ -62,7 +62,11 @@ final class BackupWriter: Sendable {
     let beginning: (time: ContinuousClock.Instant, index: LogIndex, digests: [DatabaseKey: UInt64]?)
 
     init(_ keeper: BackupKeeper, _ engine: Engine, _ storage: any DqliteBackupStorage, cluster: ClusterID, term: Term) {
-        (self.keeper, self.engine, self.storage, self.cluster, self.term) = (keeper, engine, storage, cluster, term)
+        self.keeper = keeper
+        self.engine = engine
+        self.storage = storage
+        self.cluster = cluster
+        self.term = term
         self.shared = Mutex(Shared(cluster))
         var first = engine.currentIndex
         while first > .zero, keeper.data.log.term(of: first.previous) == term { first = first.previous }
@@ -221,7 +225,8 @@ final class BackupWriter: Sendable {
         self.shared.withLock { $0.bases = $0.bases.filter { $0.value.link.number >= shared.nextBase } }
         let isComplete = outcome.problem == nil && outcome.databases.allSatisfy { $0.incompleteSince == 0 }
         self.keeper.status.change { [time = self.newest.current?.round.time] status in
-            (status.storedIndex, status.storedTime) = (isComplete ? outcome.index : nil, time)
+            status.storedIndex = isComplete ? outcome.index : nil
+            status.storedTime = time
             status.oldestTime = status.oldestTime ?? time
             if isComplete { status.completeAt = start }
         }

@@ -98,7 +98,9 @@ struct RoundBuilder: Sendable {
             let since = old?.incompleteSince ?? 0
             entry = self.beginning(of: key, incompleteSince: since == 0 ? self.id.number : since)
         }
-        (entry.index, entry.pageCount, entry.digest) = (snapshot.index.rawValue, snapshot.pageCount, snapshot.digest)
+        entry.index = snapshot.index.rawValue
+        entry.pageCount = snapshot.pageCount
+        entry.digest = snapshot.digest
         guard entry.storedPages > 0 else { return entry }
         entry.earlierChanges = entry.changes
         entry.changes = BackupLink(self.id, index: entry.index)
@@ -144,10 +146,14 @@ struct RoundBuilder: Sendable {
     }
 
     private func adopt(_ base: StoredBase, in entry: inout BackupEntry) {
-        (entry.fullCopy, entry.fullCopySince, entry.incompleteSince) = (base.link, self.id.number, 0)
+        entry.fullCopy = base.link
+        entry.fullCopySince = self.id.number
+        entry.incompleteSince = 0
         if entry.changes.index <= base.link.index {
             entry.changes = BackupLink()
-            (entry.changesSince, entry.changesSinceMilliseconds, entry.changedPages) = (0, 0, 0)
+            entry.changesSince = 0
+            entry.changesSinceMilliseconds = 0
+            entry.changedPages = 0
         } else {
             entry.changedPages -= min(entry.changedPages, base.entry.changedPages)
             entry.changesSince = max(entry.changesSince, base.round.number + 1)
@@ -161,7 +167,8 @@ extension BackupEntry {
     /// The entry in a later round that has no pages of the database.
     fileprivate var withoutPages: BackupEntry {
         var entry = self
-        (entry.storedPages, entry.earlierChanges) = (0, BackupLink())
+        entry.storedPages = 0
+        entry.earlierChanges = BackupLink()
         return entry
     }
 

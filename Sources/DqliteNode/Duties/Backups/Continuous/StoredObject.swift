@@ -60,7 +60,10 @@ struct StoredObject: Sendable {
         }
         var partSizes = [Int](repeating: 0, count: content.partChecksums.count + 1)
         for block in blocks { partSizes[block.part] = block.range.upperBound }
-        (self.content, self.blocks, self.partSizes, self.offset) = (content, blocks, partSizes, end)
+        self.content = content
+        self.blocks = blocks
+        self.partSizes = partSizes
+        self.offset = end
     }
 
     private static func format(of content: BackupObject) -> UInt32 { content.blockSizes.isEmpty ? 1 : 2 }

@@ -23,7 +23,9 @@ struct Assembly {
         private var pages: PageTally
 
         init(_ entry: BackupEntry, file: PartialFile?) {
-            (self.entry, self.file, self.pages) = (entry, file, PageTally(pageCount: entry.pageCount))
+            self.entry = entry
+            self.file = file
+            self.pages = PageTally(pageCount: entry.pageCount)
         }
 
         fileprivate var isIntact: Bool { self.pages.digest == self.entry.digest }
@@ -32,7 +34,10 @@ struct Assembly {
             self.failure = self.failure ?? Failure(reason: reason, since: since)
         }
 
-        fileprivate func reset() { (self.failure, self.pages) = (nil, PageTally(pageCount: self.entry.pageCount)) }
+        fileprivate func reset() {
+            self.failure = nil
+            self.pages = PageTally(pageCount: self.entry.pageCount)
+        }
 
         /// Writes the pages of which no newer version was added. Blocks on disk I/O.
         fileprivate func add(_ records: [UInt8]) throws {

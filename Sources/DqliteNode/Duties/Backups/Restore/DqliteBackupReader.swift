@@ -72,7 +72,9 @@ public struct DqliteBackupReader: Sendable {
     }
 
     init(_ storage: any DqliteBackupStorage, _ history: History, _ zlib: Zlib?) {
-        (self.storage, self.history, self.zlib) = (storage, history, zlib)
+        self.storage = storage
+        self.history = history
+        self.zlib = zlib
     }
 
     /// Lists the histories of all clusters that have used a storage, the oldest cluster first. Throws if there is none.

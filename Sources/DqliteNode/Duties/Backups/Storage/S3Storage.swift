@@ -14,7 +14,10 @@
         /// The first request opens it, because a missing file with certificates must not keep a node from starting.
         private let connection: Mutex<S3Connection?> = Mutex(nil)
 
-        init(_ bucket: S3Bucket, prefix: String) { (self.bucket, self.prefix) = (bucket, prefix) }
+        init(_ bucket: S3Bucket, prefix: String) {
+            self.bucket = bucket
+            self.prefix = prefix
+        }
 
         func put(_ name: String, bytes: [UInt8]) async throws {
             try await self.send(S3Request(method: "PUT", path: self.path(of: name), body: bytes)) { response in

@@ -57,7 +57,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         let caller = Caller(
             node: self.node, connection: ObjectIdentifier(self), client: self.client, identity: self.identity,
             eventLoop: context.eventLoop)
-        (self.context, self.caller, self.sessions) = (context, caller, SlotSessions(caller: caller))
+        self.context = context
+        self.caller = caller
+        self.sessions = SlotSessions(caller: caller)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -75,7 +77,8 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         self.timer?.task.cancel()
         self.timer = nil
         self.sessions?.close()
-        (self.caller, self.sessions) = (nil, nil)
+        self.caller = nil
+        self.sessions = nil
     }
 
     // MARK: Reading

@@ -15,7 +15,9 @@ final class StatusOnlyHandler: ChannelInboundHandler {
     private let decoder = NIOSingleStepByteToMessageProcessor(EnvelopeDecoder(maximumSize: 1024))
 
     init(node: NodeState, client: String?, report: @escaping @Sendable () -> NodeReport) {
-        (self.node, self.client, self.report) = (node, client, report)
+        self.node = node
+        self.client = client
+        self.report = report
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
