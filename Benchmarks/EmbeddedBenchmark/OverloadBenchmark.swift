@@ -14,7 +14,8 @@ struct OverloadBenchmark {
             var successes = [0, 0, 0]
             var ended = 0
             var refused = 0
-            var otherFailures = 0
+            /// The number of other errors with each description.
+            var otherFailures: [String: Int] = [:]
         }
 
         let figures = Mutex(Figures())
@@ -102,7 +103,7 @@ struct OverloadBenchmark {
                         guard counted.contains(end) else { return }
                         switch failure {
                         case let error as DqliteError where error.isOverload: figures.refused += 1
-                        case .some: figures.otherFailures += 1
+                        case let error?: figures.otherFailures["\(error)", default: 0] += 1
                         case nil:
                             figures.durations.append((end - now).inSeconds)
                             figures.successes[position] += 1
@@ -119,9 +120,13 @@ struct OverloadBenchmark {
         let cells = [
             "\(form)", format(capacity, 0), format(factor, 1),
             format(count / (self.length * 2 / 3).inSeconds / capacity, 2),
-            count > 0 ? format(median(figures.durations), 2) : "-", "\(figures.refused)", "\(figures.otherFailures)",
+            count > 0 ? format(median(figures.durations), 2) : "-", "\(figures.refused)",
+            "\(figures.otherFailures.values.reduce(0, +))",
             figures.successes.map { format(Double($0) / count, 2) }.joined(separator: " : "),
         ]
         printLine("|", cells.joined(separator: " | "), "|")
+        for (error, count) in figures.otherFailures.sorted(by: { $0.value > $1.value }).prefix(10) {
+            printLine("    \(count) times: \(error)")
+        }
     }
 }
