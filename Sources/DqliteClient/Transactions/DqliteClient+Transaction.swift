@@ -100,10 +100,19 @@ extension DqliteClient {
             session.connection.drop()
             return result
         } catch {
+            // This block decides the fate of the transaction. It has three ends: the caller gets the error, the
+            // transaction turns out to be committed, or the closure runs again. The last one is safe only if this run
+            // is known not to be committed (rule 35).
+            //
+            // `state` is `nil` if no transaction has begun, and `result` is set if the closure has returned. A closure
+            // can start before the response to its BEGIN, so a failed BEGIN takes back both.
             if state?.hasFailedToBegin.load(ordering: .relaxed) == true { (state, result) = (nil, nil) }
-            // Ignore errors of other databases that the closure uses.
+
+            // First find the reason. An error of this transaction is one. An error of the application, or of another
+            // database that the closure uses, says nothing about this transaction, and goes to the caller unchanged.
+            // The exception is a transaction that was lost, as in a failover: the closure may have caught that error
+            // and thrown its own, or have failed only because it saw changes that were then rolled back.
             let own = (error as? DqliteError).flatMap { state == nil || $0.transactionID == state?.id ? $0 : nil }
-            // The error of a closure that has lost its transaction may only be a consequence of that.
             let loss = overlapsBegin || options.context.kind == .read ? state?.loss : nil
             guard var reason = own ?? loss?.with(outcome: .notCommitted) else {
                 await session.connection.close()
@@ -112,6 +121,8 @@ extension DqliteClient {
             self.noteLeadership(reason, session.leader)
             await session.connection.close()
             session.releasePermits()
+
+            // If the response to COMMIT was lost, the leader's receipt says whether the transaction is committed.
             if let result, let write = commit.context.write, reason.reaction(of: .exactlyOnceWrite) == .resolve,
                 state?.isInDoubt == false
             {
@@ -123,10 +134,16 @@ extension DqliteClient {
                 if try await self.resolve(write, after: reason, options, &fresh, send: send) != nil { return result }
                 reason = reason.with(outcome: .notCommitted)
             }
+
+            // Without a transaction, nothing has happened, so the attempt can be repeated like any idempotent call.
             if state == nil {
                 if await attempts.pause(after: reason, isIdempotent: true) { return nil }
                 throw attempts.lastError(reason).at(file: reason.file, line: reason.line)
             }
+
+            // Run the closure again if the caller allows it, the run had no effect, and the reason can go away. An
+            // overload ends the call, because repetitions would prolong it; only background work waits for its end.
+            // If there is no further run, the caller gets the closure's own error, and not the loss behind it.
             attempts.wasBusy = nil
             attempts.wasRolledBack = (loss ?? reason).server?.extendedResultCode == FailureCode.abortRollback
             guard retry == .ifNotCommitted, reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
