@@ -286,6 +286,7 @@ struct EngineDatabaseTests {
         let others = try (0..<64).map { try Pager(path: "\(engine.directory)/\($0)", maximumTransactionPages: 1) }
         defer { for other in others { #expect(other.close()) } }
         #expect(!others.contains { $0.handle == database.pager.handle })
+        _ = database.lane.enter()
         _ = database.maintainOverlay()
         #expect(database.pager.statistics.pages == 2)
     }

@@ -12,6 +12,7 @@ extension Database {
     ///
     /// - Returns: `true` if the overlay accepts more transactions now. If `false`, the lane is woken later.
     func maintainOverlay() -> Bool {
+        self.lane.assertIsRunning()
         let configuration = self.parts.configuration
         self.pager.limitTransactions(toPages: self.parts.transactionLimit / 4096)
         while let cut = self.nextCut(), self.propose(cut) {}

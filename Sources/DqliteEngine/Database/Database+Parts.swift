@@ -66,6 +66,7 @@ extension Database {
 
     /// Tells the other nodes to free the parts of an abandoned group. Call this in the lane.
     func proposeDiscard() {
+        self.lane.assertIsRunning()
         let term = self.state.withLock { $0.unfinishedTerm == $0.term ? $0.term : nil }
         if let term, let command = FramesCommand.bytes(of: Part(count: 2), of: nil, in: self.name) {
             do throws(ProposalRejection) {

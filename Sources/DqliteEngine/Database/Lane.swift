@@ -62,6 +62,12 @@ final class Lane: Job {
     /// Whether no thread is processing the queue. Sessions may still be waiting in it; see ``isHalted``.
     var isIdle: Bool { self.state.withLock { !$0.isScheduled } }
 
+    /// Checks in debug builds that a thread is running the lane. It cannot check that this is the calling thread,
+    /// because the simulator has no threads.
+    func assertIsRunning(file: StaticString = #fileID, line: UInt = #line) {
+        assert(!self.isIdle, "this must run in the database's lane", file: file, line: line)
+    }
+
     /// Schedules maintenance of the overlay.
     func wake() {
         let mustSchedule = self.state.withLock { state in

@@ -15,6 +15,7 @@ enum Replacement {
 extension StatementRunner {
     /// Replaces the content of the database. Call this only in the lane, with the write lock.
     func replaceContent(of connection: Connection, with replacement: Replacement) throws(EngineError) {
+        self.assertMayWrite()
         guard case .file(let path, let replacesContent, let interruption, let record) = replacement else {
             return try connection.deleteContent(schemaVersion: self.database.parts.configuration.newSchemaVersion())
         }

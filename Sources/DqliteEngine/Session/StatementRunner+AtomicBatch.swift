@@ -62,7 +62,10 @@ extension StatementRunner {
         let commitsTemporary = commits && connection.isWritingTemporary
         try connection.definitions?.checkCommit()
         try self.control(commits ? "COMMIT" : "RELEASE \(Self.batchSavepoint)", on: connection)
-        if commits, self.holdsWriteLock { connection.definitions?.committed(on: connection) }
+        if commits, self.holdsWriteLock {
+            self.assertMayWrite()
+            connection.definitions?.committed(on: connection)
+        }
         if commitsTemporary { execution.effects.hasChangedSession = true }
         if commits { execution.effects.hasChangedTransaction = false }
         return self.endBatch()

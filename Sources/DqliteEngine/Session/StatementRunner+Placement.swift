@@ -31,6 +31,13 @@ extension StatementRunner {
         }
     }
 
+    /// Checks in debug builds that the session holds the write lock and runs in the lane. Only then can no commit group
+    /// be cut between two of its steps.
+    func assertMayWrite(file: StaticString = #fileID, line: UInt = #line) {
+        assert(self.holdsWriteLock, "this needs the write lock", file: file, line: line)
+        self.database.lane.assertIsRunning(file: file, line: line)
+    }
+
     /// Whether the next statement inserts, selects, or updates one row in an open transaction, so that the caller's
     /// thread can run it if it passes ``passesTrial()``.
     ///

@@ -354,6 +354,7 @@ extension StatementRunner {
         self.noteEnd(of: statement)
         // A session without the write lock has written nothing.
         if connection.isInAutocommit, self.holdsWriteLock, !traits.isDisjoint(with: [.writes, .mayCommit]) {
+            self.assertMayWrite()
             connection.definitions?.committed(on: connection)
         }
         if traits.contains(.changesRows) {
@@ -363,6 +364,7 @@ extension StatementRunner {
         // SQLite reads the statistics only with the schema. Without an open transaction, this is a second one, but in
         // the same commit group.
         if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {
+            self.assertMayWrite()
             do { try connection.raiseSchemaVersion() } catch {
                 throw self.failure(ResultCode(Int32(clamping: error.code)))
             }
