@@ -63,6 +63,15 @@ import Testing
         }
     }
 
+    @Test func referencesToDocCommentsAreLinks() throws {
+        for page in try Self.pages() + ["README.md"] {
+            let paragraphs: [String] = try Repository.text(of: page).components(separatedBy: "\n\n")
+            for paragraph in paragraphs where paragraph.contains("doc comment") || paragraph.contains("doc\ncomment") {
+                #expect(paragraph.contains("Sources/"), "\(page): \(paragraph)")
+            }
+        }
+    }
+
     @Test func indexListsAllPages() throws {
         let index = try Repository.text(of: "docs/README.md")
         #expect(try Self.pages().filter { !index.contains("](\($0.dropFirst(5)))") } == ["docs/README.md"])

@@ -3,7 +3,7 @@ import NodeProcess
 import TestTraits
 import Testing
 
-/// Follows "Find the client that blocks the others" in `docs/monitoring.md`, with real processes.
+/// Follows "A transaction stays open" in `docs/slow.md`, with real processes.
 @Suite(.exclusive, .timeLimit(.minutes(5)))
 struct SessionCommandTests {
     private struct List: Decodable {
