@@ -14,8 +14,8 @@ extension Engine {
     private static let fileMemory = 12 << 10
     /// The most that the tables of a recently used database count, so that its size alone does not close it.
     private static let recentTableMemory = 320 << 10
-    /// Many threads open a database in each of their turns at the engine's lock. The one thread that closes databases
-    /// keeps up only if it does more in its turn.
+    /// The number of databases that a sweep closes each time it holds the engine's lock. Many threads can open a
+    /// database each while the sweep waits for that lock, so closing only one at a time would not keep up.
     private static let evictionsPerLock = 32
 
     /// A database that should close, and whether it loses its idle connections even if a client keeps it open.
@@ -45,7 +45,7 @@ extension Engine {
             self.putToRest(tired[start...].prefix(Self.evictionsPerLock))
         }
         var (memory, isUnfinished, surplus): (Int, Bool, [Surplus]) = (0, false, [])
-        // The limits for each database suffice for one of them.
+        // Skip the most recently used database, because the limits for a single database already bound its memory.
         for (position, entry) in order.enumerated().dropFirst() {
             let (database, idleTime) = (entry.database, entry.lastSeen.map { now - $0 } ?? Self.idleLimit)
             let statistics: rp_statistics = database.pager.statistics
@@ -89,8 +89,8 @@ extension Engine {
         return open.sorted { ($0.lastSeen?.nanoseconds ?? 0, $0.lastUse) > ($1.lastSeen?.nanoseconds ?? 0, $1.lastUse) }
     }
 
-    /// Lets databases free all but their unsaved pages, unless clients keep them open. Those with retired sessions
-    /// finish that in the next sweep.
+    /// Lets databases *rest*, unless clients keep them open: they free everything but the pages that their files lack.
+    /// If a database still has idle sessions, this closes them, and the next sweep frees the memory.
     private func putToRest(_ databases: ArraySlice<Database>) {
         var retired: [EngineSession] = []
         let unused: [Database] = self.state.withLock { state in

@@ -398,7 +398,7 @@ struct LogMachine: Sendable {
             return .prepareSpare(size: size)
         }
         if self.manifestIsOutdated { return .saveManifest(self.manifest) }
-        // Removing gigabytes takes seconds, so removals and writes take turns.
+        // Removing gigabytes takes seconds, so removals and writes alternate.
         let hasRetired = exchange(&self.hasJustRetired, with: false)
         if let number = self.retiring.first?.number, self.queue.isEmpty || !hasRetired || self.isClosing {
             self.hasJustRetired = true

@@ -23,8 +23,9 @@ struct CommitGroupPace {
 
     /// Returns `true` if the next group should wait for the transactions that are queued for the write lock.
     ///
-    /// An entry costs the nodes more CPU time than a transaction. So one half of the writers share it, and the other
-    /// half run while it is in flight.
+    /// A log entry costs the nodes more CPU time than a transaction, so groups should not be small. A group therefore
+    /// waits until it has as many `finished` transactions as are still `queued`. One half of the writers then share its
+    /// entry, and the other half run while it is in flight.
     mutating func gathers(finished: Int, queued: Int, now: Instant) -> Bool {
         let end = self.gatheringEnd ?? now + Self.longestGathering
         self.gatheringEnd = finished > 0 && finished < queued && now < end ? end : nil

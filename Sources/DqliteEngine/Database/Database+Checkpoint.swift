@@ -22,7 +22,8 @@ extension Database {
         let isBlank = statistics.pages == 1
         let (begins, pause) = self.state.withLock { state -> (Bool, Instant?) in
             if state.checkpoint.isBroken { return (false, nil) }
-            // A rebuild copies the frames that the file lacks, so it must free at least as many.
+            // Rebuilding the overlay drops the frames (page images) that the file contains, and copies the others. That
+            // is worth it only if it drops at least as many as it copies.
             if Int(statistics.overlay_frames) >= 2 * max(self.policy.checkpointPages, frames) {
                 state.checkpoint.wantsRebuild = true
             }
@@ -40,8 +41,9 @@ extension Database {
         if let pause { self.setAlarm(at: pause) }
     }
 
-    /// Returns `true` if there are so many pages in memory that writers must wait, even if no checkpoint can run.
-    /// They get some room while the engine ends the oldest reader. It cannot end a copy.
+    /// Returns `true` if there are so many pages in memory that writers must wait, even if no checkpoint can run. The
+    /// limit is doubled if only readers can be the cause, because the engine soon ends the oldest one. It does not end
+    /// a copy of the database, such as a backup, so the plain limit applies while one is running.
     private func isFull(_ statistics: rp_statistics, _ checkpoint: CheckpointState) -> Bool {
         statistics.memory >= (checkpoint.snapshotStarts.isEmpty ? 2 : 1) * self.policy.hardMemoryLimit
     }
@@ -106,7 +108,8 @@ extension Database {
     /// Copies as many pages as possible into the file, and frees the memory that is no longer needed.
     func checkpoint() {
         let hasProgressed = self.copyPages()
-        // If this fails, a snapshot from before the last reset also keeps the file from advancing (rule 54).
+        // Drop the frames that the file now contains. This can fail while a read snapshot from before the last reset is
+        // open. That snapshot then also stops further checkpoints, and is ended below if memory runs out (rule 54).
         _ = self.pager.reset()
         var statistics = self.pager.statistics
         if statistics.memory > self.policy.softMemoryLimit || statistics.spill_files > 0 {
@@ -127,10 +130,12 @@ extension Database {
             // After a failed sync there are no more checkpoints, so writers must not wait for one.
             state.checkpoint.holdsWriters = self.isFull(statistics, state.checkpoint) && !state.checkpoint.isBroken
             if state.checkpoint.oldestUnsaved == nil, !state.checkpoint.isBroken {
-                // No entry may follow, so come back for the frames that open snapshots keep.
+                // The database may get no further entry that would start a checkpoint. So set a time at which to free
+                // the frames that open read snapshots still keep.
                 state.checkpoint.idleDeadline = statistics.hasFrames ? now + Self.cleanupDelay : nil
             }
-            // No entry may follow a failure either, and the node is reported as failing until an attempt succeeds.
+            // Retry a failed checkpoint without waiting for another entry, because the node is reported as failing
+            // until an attempt succeeds.
             if state.checkpoint.isFailing, let deadline = state.checkpoint.idleDeadline {
                 state.checkpoint.idleDeadline = min(deadline, now + Self.cleanupDelay)
             }
@@ -182,7 +187,9 @@ extension Database {
             self.reportCheckpoint(OverlayLoss(error).text)
             return false
         }
-        // A file with content is older than this engine, or a checkpoint or a repair has made its name durable.
+        // The pager syncs the directory to make a file's name durable. It can skip that for a file that already had
+        // content: either a checkpoint or a repair has done it, or the file is older than this engine, and then this
+        // engine's first sync of the directory has covered it.
         if self.parts.hasSyncedDirectory.withLock({ $0 }), self.state.withLock({ $0.checkpoint.needsFile }) {
             self.pager.trustDirectory()
         }
@@ -240,7 +247,8 @@ extension Database {
         }
         let oldest = sessions.compactMap { session in session.snapshotStart.map { (session, $0) } }
             .min { $0.1 < $1.1 }
-        // A snapshot that was just opened is not the cause, and neither is one that is newer than a copy.
+        // Spare a read snapshot that was just opened, because it is not the cause. Also spare one that is newer than a
+        // running copy of the database, because that copy would still keep the pages in memory.
         guard let (session, start) = oldest, start + Self.pause <= now, start <= copyStart ?? now else { return }
         self.parts.events(.snapshotClosed(database: self.name, pages: pages))
         session.abortTransaction(because: .snapshotTooOld(self.policy.hardMemoryLimit), includingAutocommit: true)

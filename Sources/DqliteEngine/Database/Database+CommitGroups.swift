@@ -6,6 +6,10 @@ internal import DqliteThreads
 internal import Synchronization
 
 /// Moves the changes of transactions from the overlay into the log, and from there into the committed view.
+///
+/// The lane *cuts* a commit group: it takes the newest image of each page that transactions have committed to the
+/// overlay since the last cut. Until then, these pages are *uncut*. A group is *in flight* from its proposal until its
+/// outcome is known. Transactions that finish meanwhile form the next group, so groups grow with the load.
 extension Database {
     /// Proposes waiting changes, and rebuilds the overlay if that is due. Call this in the lane, while no session runs
     /// there.
@@ -67,6 +71,10 @@ extension Database {
     /// Returns the entry to propose next, or `nil` if there is none or the maximum number is in flight.
     private func nextCut() -> Cut? {
         self.state.withLock { state in
+            // Cut the group and count it as in flight under one lock, so that no thread sees its pages in neither
+            // state. The group counts as proposed before the replicator has accepted it, and `rejected` takes that
+            // back. An overlay that is discarded in between then never reports as *not committed* what may still reach
+            // the log.
             guard state.hasOverlay, let term = state.term, !self.gathers(&state) else { return nil }
             let limit =
                 state.held?.part.isFirst == false ? Self.partsInFlight : self.parts.configuration.batchesInFlight
@@ -93,7 +101,8 @@ extension Database {
     /// Returns `true` if the next group waits for more transactions.
     private func gathers(_ state: inout State) -> Bool {
         guard self.parts.configuration.pacesGroups, state.inFlight == 0, state.held == nil else { return false }
-        // While the holder of the write lock waits for the group, nothing can join it.
+        // If the holder of the write lock itself waits for this group to commit, no queued transaction can run and join
+        // the group, so waiting for them would be in vain.
         let isBlocked = state.gates.waiters.last?.session.number == state.queue.holder?.owner
         return state.pace.gathers(
             finished: state.gates.count, queued: isBlocked ? 0 : state.queue.waiters.count, now: self.parts.clock.now)
@@ -105,7 +114,8 @@ extension Database {
     private func propose(_ next: Cut) -> Bool {
         var cut = next
         var command = cut.command.take()
-        // A larger group would keep the other databases waiting for too long.
+        // A group in parts takes the part lock only if it fits into memory. A larger one would keep the other databases
+        // waiting for too long.
         let partLock =
             cut.part.count > 1 && cut.group.pageCount <= self.parts.configuration.memoryPages
             ? self.parts.partLock : nil
@@ -255,8 +265,9 @@ extension Database {
             if state.generation == generation {
                 if sequence <= state.appliedSequence { return .committed }
             } else {
-                // The overlay was discarded. If another one has begun since, the outcome is no longer known here. It
-                // was reported only to the sessions that were already waiting for it.
+                // The overlay was discarded, but its groups in flight can still be committed. The two sequence numbers
+                // describe it only until another overlay begins. After that, the outcome is no longer known here,
+                // because it was reported only to the sessions that were already waiting for it.
                 if state.hasOverlay || state.generation != generation + 1 { return .unknown(loss) }
                 if sequence > state.proposedSequence { return .dropped(loss) }
                 if sequence <= state.appliedSequence { return .committed }
@@ -329,7 +340,8 @@ extension Database {
             return state.applied(index, digest: digest, now: now, idleLimit: idleLimit)
         }
         self.applied(alarm: alarm)
-        // The entry at the intent of an interrupted checkpoint is the first at which the digest can be compared.
+        // After an interrupted checkpoint, the pager can verify the database's digest only once the entry of the
+        // checkpoint's intent record is applied. So this entry may have revealed damage.
         try self.checkDamage()
         return nil
     }

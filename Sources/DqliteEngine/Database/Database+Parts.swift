@@ -74,7 +74,7 @@ extension Database {
             } catch .queueFull, .noSpace {
                 return self.wakeLane(at: self.parts.clock.now + .milliseconds(100))
             } catch {
-                // The barrier of the next leader discards the parts.
+                // Nothing more is needed, because the first entry of the next leader's term discards the parts.
             }
         }
         self.state.withLock { $0.unfinishedTerm = nil }
@@ -89,8 +89,8 @@ extension Database {
 
     /// Keeps the pages of a part, and applies the group if it is complete.
     ///
-    /// The log or a snapshot can begin after the first part if the file already contains the group. Applying the other
-    /// parts again is harmless.
+    /// The log or a Raft snapshot can begin after the first part if the file already contains the group. Applying the
+    /// other parts again is harmless.
     ///
     /// - Returns: The reason why the part has to be passed again, or `nil` if it is done.
     func collect(_ pages: [rp_page_image], _ part: Part, at index: LogIndex) throws(EngineError) -> Obstacle? {

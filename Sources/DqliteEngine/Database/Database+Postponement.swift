@@ -4,17 +4,19 @@ internal import DqliteRaft
 internal import DqliteThreads
 internal import Synchronization
 
-/// Lets memory decide about a checkpoint that would write pages all over the file, as inserts with random keys cause
-/// it. The longer it waits, the more changes share the write of each page.
+/// Postpones a checkpoint that would write pages all over the file, as after inserts with random keys, until the pages
+/// need too much memory. The longer the checkpoint waits, the more changes share the write of each page.
 extension Database {
-    /// Frees superseded images instead of writing a checkpoint. Returns `false` if the checkpoint has to run.
+    /// Frees the page images that newer ones have superseded, instead of writing a checkpoint. Returns `false` if the
+    /// checkpoint has to run.
     func postponeCheckpoint() -> Bool {
         let policy = self.parts.configuration
         guard policy.postponedPages > 0 else { return false }
         let (statistics, now) = (self.pager.statistics, self.parts.clock.now)
         let frames = statistics.unsavedFrames
         let fits = frames < policy.postponedPages && statistics.memory < policy.hardMemoryLimit / 8 * 3
-        // A checkpoint of a few pages is cheap, and new pages are rarely written again.
+        // Postponing pays only if the checkpoint would overwrite many existing pages, at least one for five frames. A
+        // checkpoint of a few pages is cheap, and pages that extend the file are rarely written again.
         let pays = fits && statistics.spill_files == 0 && self.canWait(at: now) && self.thinPages() ?? -1 >= frames / 5
         let isPostponed = self.parts.postponement.withLock { holder in
             let own = ObjectIdentifier(self)

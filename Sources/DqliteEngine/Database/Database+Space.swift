@@ -33,7 +33,7 @@ extension Database {
                 guard size > self.parts.space.available ?? .max else { return }
             }
         #endif
-        // More pages would halt the lane, and the database could not even be deleted.
+        // The checkpoints are failing, so more pages would halt the lane. The database could then not even be deleted.
         if self.state.withLock({ $0.checkpoint.isFailing }),
             self.pager.statistics.memory >= configuration.hardMemoryLimit
         {
@@ -54,7 +54,8 @@ extension Database {
                 throw .noSpace(error.text(for: "the transaction"))
             }
         }
-        // Older nodes owe their files as much as this node does, and have no spill file yet.
+        // Nodes of older releases do not report their space with each response, so ask them. Assume that they need as
+        // much as this node has promised to its own files, plus a spill file for this group.
         if isLarge, let shortage = self.parts.replicator.shortageOnOthers(of: self.parts.space.promised + size) {
             throw .noSpace(shortage)
         }
@@ -66,7 +67,8 @@ extension Database {
         #if PlantedDefects
             if configuration.defects.contains(.reservesNoSpace) { return SpaceDemand() }
         #endif
-        // The growth of a group in flight counts twice, which only makes this one wait for it.
+        // This also counts the growth by a group in flight, which has its own demand. At worst, this group then waits
+        // until that one is committed.
         let committed = self.exists ? Self.fileSize(pages: Int(self.pager.statistics.pages)) : 0
         let growth = max(0, Self.fileSize(pages: group.commitSize) - committed)
         let spill = self.parts.space.spill(of: part, pages: (group.pageCount + part.count - 1) / part.count)

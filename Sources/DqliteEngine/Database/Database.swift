@@ -30,8 +30,8 @@ struct EngineParts: Sendable {
     let needed = NeededEntries()
     let unappliedGroup = UnappliedGroup()
     let partLock = PartLock()
-    /// The database that may postpone its checkpoint, and the time at which that right ends. One at a time has it, so
-    /// that many busy databases do not multiply the memory.
+    /// The database that may postpone its checkpoint, and the time at which that right ends. A postponed checkpoint
+    /// keeps pages in memory, so only one database at a time has this right.
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
@@ -88,7 +88,7 @@ final class Database: AlarmTarget {
         var generation: UInt64 = 0
         /// The number of proposed entries whose outcome is not known yet.
         var inFlight = 0
-        /// The next entry of a group that was cut.
+        /// The next entry of a commit group that was already cut from the overlay, but is not completely proposed.
         var held: HeldPart?
         /// A committed entry of this node for which the committed view had no space. It still counts as in flight.
         var unapplied: (cut: Cut, index: LogIndex, error: EngineError)?
@@ -128,7 +128,8 @@ final class Database: AlarmTarget {
         mutating func applied(
             _ index: LogIndex, digest: (value: UInt64, isBlank: Bool), now: Instant, idleLimit: Duration
         ) -> Instant? {
-            // Before the intent, the database can contain pages of later entries.
+            // Recovery from an interrupted checkpoint starts with a file that can already contain pages of entries up
+            // to the checkpoint's *intent* record. Before that index, the digest describes no real state.
             if index >= self.checkpoint.intent { self.digests.append(digest, at: index) }
             let before = self.checkpoint.idleDeadline
             self.appliedIndex = index
@@ -215,7 +216,8 @@ final class Database: AlarmTarget {
     /// Whether the file contains all changes, and the database has no tables and no settings.
     var isBlank: Bool {
         let mayBeBlank = self.state.withLock {
-            // Before the intent, a file from a snapshot can look blank although the database is not.
+            // Until the entries up to the checkpoint's intent record are applied, a file from a Raft snapshot can look
+            // blank although the database is not.
             $0.checkpoint.oldestUnsaved == nil && $0.checkpoint.done > .zero && !$0.checkpoint.needsFile
                 && $0.checkpoint.done >= $0.checkpoint.intent
         }
@@ -235,7 +237,7 @@ final class Database: AlarmTarget {
     // MARK: The write lock
 
     /// Requests the write lock for the session with this number. A session that has to wait is notified by
-    /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockTimedOut(_:)``.
+    /// ``DatabaseSession/writeLockGranted(_:)`` or ``DatabaseSession/writeLockDenied(_:because:)``.
     func requestWriteLock(
         for session: UInt64, timeout: Duration, patience: Duration?, earlierGrants: Int, from origin: WriterQueue.Origin
     ) -> WriterQueue.LockResult {
@@ -476,8 +478,9 @@ final class Database: AlarmTarget {
     /// Whether the outcome of a write is not known yet, or a checkpoint is running or scheduled.
     var isUnsettled: Bool { self.state.withLock { $0.checkpoint.isScheduled || self.hasPendingWrites($0) } }
 
-    /// Returns `true` if the outcome of a write is not known yet. A write goes from uncut to in flight to unsaved under
-    /// the lock of the state, so a decision that releases the lock in between can miss it.
+    /// Returns `true` if the outcome of a write is not known yet. A write's pages are first only on the overlay, then
+    /// in a commit group in flight, and then applied but not in the file. Each step happens under the lock of the
+    /// state. A caller that checks several of these stages must hold that lock throughout, or it can miss a write.
     func hasPendingWrites(_ state: borrowing State) -> Bool {
         if state.inFlight > 0 { return true }
         if state.held != nil { return true }

@@ -14,10 +14,11 @@ struct WriterQueue {
         var ticket: Ticket
         var since: Instant
         var deadline: Instant
-        /// The place of a new request, or `nil` if the request has begun, so that no overload refuses it.
+        /// The waiter's place in the ``Backlog``, which can refuse it in an overload. It is `nil` if earlier statements
+        /// of the same request have already run, because such a request must not be refused halfway.
         var place: Backlog.Place?
         var origin = Origin()
-        /// The deadline that it had before a turn extended it, or `nil` if it is in none.
+        /// The deadline that the waiter had before a turn extended it, or `nil` if it is not in a turn.
         var deadlineBeforeTurn: Instant?
 
         /// Whether its client knows it as a part of another transaction's turn.
@@ -38,7 +39,8 @@ struct WriterQueue {
         case waits(Ticket)
     }
 
-    /// The number of statements for which a request waits only once. A longer script lets the others catch up.
+    /// The number of statements of one script that get the lock ahead of the other waiters. After that many, the script
+    /// goes to the end of the queue, so that a long script does not starve the others.
     private static let grantsInARow = 16
 
     /// The session that holds the lock, and the time at which it acquired the lock.
@@ -85,7 +87,8 @@ struct WriterQueue {
 
     /// Records that a client has stopped a request that has no timeout. Call this before its session leaves the queue.
     mutating func noteHangUp(of owner: Owner) {
-        // Other waiters are only less patient than those ahead of them, and do not get the lock in vain.
+        // Only the holder and the next waiter count. If a client further back hangs up, it was only less patient than
+        // those ahead of it, and no time with the lock is wasted on it.
         guard self.waiters.count > 0, self.holder?.owner == owner || self.waiters[0].owner == owner else { return }
         self.backlog.oldestWasAbandoned()
     }

@@ -2,8 +2,11 @@ internal import CDqliteSQLite
 internal import DqliteProtocol
 internal import DqliteRaft
 
-/// Lets each name on a connection mean what the record of its database says, or nothing, and keeps that record up to
-/// date (rule 67).
+/// Keeps the functions, collations, and modules of a connection in line with its database (rule 67).
+///
+/// The database's *record* lists the version of each such definition that its schema uses. If this node has another
+/// version, the connection lacks that name, so statements fail instead of damaging an index. When a transaction changes
+/// the schema, this object updates the record.
 ///
 /// Only the thread that uses the connection may use this object.
 final class ConnectionDefinitions {
@@ -15,10 +18,11 @@ final class ConnectionDefinitions {
         var virtualTables: [SchemaText] = []
     }
 
-    /// The versions of this node that the open transaction has put into use.
+    /// The versions of this node's definitions that a REINDEX in the open transaction has put into use.
     private struct Adoption {
         var keys: Set<DefinitionKey>
-        /// The work that is left until the proof, or `nil` if it is done. Until then, the collations compare bytes.
+        /// The work that `PRAGMA defer_reindex` has left for a later REINDEX, or `nil` if there is none. Until that
+        /// REINDEX has checked the data, the collations compare bytes.
         var deferral: Reindex.Deferral?
         /// The version that the schema got. With a lower one, SQLite has rolled back the adoption.
         var schemaVersion: Int32
@@ -37,9 +41,10 @@ final class ConnectionDefinitions {
     private(set) var removed: Set<DefinitionKey>?
     /// The names for which the connection has lost SQLite's own definitions.
     private(set) var hidden: Set<DefinitionKey> = []
-    /// The names whose proof is deferred, or `nil` if the connection is not set up for that.
+    /// The names whose REINDEX is deferred, or `nil` if the connection is not set up for that.
     private var deferred: Set<DefinitionKey>?
-    /// The steps of the open transaction, of which the last one counts.
+    /// One adoption for each REINDEX or `PRAGMA defer_reindex` of the open transaction. The last one is in effect, and
+    /// a rollback to a savepoint returns to an earlier one.
     private var adoptions: [Adoption] = []
     /// The ledger's ``DefinitionLedger/changeCount`` before the last update.
     private var changeCount: UInt64?
@@ -86,7 +91,8 @@ final class ConnectionDefinitions {
     /// Whether the connection needs ``update(_:beforeReindex:)``.
     var isOutdated: Bool { self.isActive && self.changeCount != self.ledger.changeCount }
 
-    /// Whether the connection should be replaced, because the database means SQLite's own definitions again.
+    /// Whether the connection should be replaced, because it has hidden a built-in definition of SQLite that the
+    /// database now uses again.
     var isSpent: Bool { !self.hidden.isEmpty && !self.hidden.isSubset(of: self.conflicts(with: self.records)) }
 
     /// Whether a write cannot run the application's code, even if SQLite compiles it again for a new index.
@@ -118,7 +124,8 @@ final class ConnectionDefinitions {
         // The schema may be newer than the records that were read before it.
         var known = adopted.union(self.overlay.map { self.ledger.introduced(onOverlay: $0) } ?? [])
         for record in records + self.records { known.formUnion(record.versions.keys) }
-        // The other names mean SQLite's own definitions, or came with a file from before the cluster kept records.
+        // The record does not list the other names of the schema. They mean SQLite's own definitions, or came with a
+        // file from before the cluster kept records. Either way, this node's own versions must not be used for them.
         let others = uses.stored.union(uses.all.intersection(self.own.replacements)).subtracting(known)
         conflicts.formUnion(others.intersection(self.own.record.versions.keys))
         for table in uses.virtualTables {
@@ -188,7 +195,8 @@ final class ConnectionDefinitions {
 
     // MARK: Changes of the schema
 
-    /// Returns `true` if all members would keep to a record with this name. Older ones cannot hide SQLite's own.
+    /// Returns `true` if the version of the cluster allows a record with this name. Replacing one of SQLite's own
+    /// definitions needs a later version, because older members cannot hide the original.
     func canRecord(_ key: DefinitionKey) -> Bool {
         let isNew = Definitions.ofSQLite[key] != nil && self.record.versions[key] == nil
         return self.replicator.clusterVersion >= (isNew ? .replacedDefinitions : .definitions)
@@ -228,7 +236,8 @@ final class ConnectionDefinitions {
         guard exchange(&self.changesSchema, with: false) || hasChanged, let overlay = self.overlay else { return }
         let (earlier, own) = (self.record, self.own.record.versions)
         guard !self.own.isEmpty || !earlier.versions.isEmpty else { return }
-        // If the request was interrupted, record too much. The next change of the schema corrects that.
+        // If the schema cannot be read because the request was interrupted, record every name that it may use. The next
+        // change of the schema corrects that.
         let keys =
             (try? self.uses(on: connection).all)
             ?? Set(own.keys).subtracting(self.own.replacements).union(earlier.versions.keys)
@@ -280,7 +289,7 @@ final class ConnectionDefinitions {
         try connection.execute("SAVEPOINT \(savepoint)")
         do throws(EngineError) {
             let keys = new.union(earlier?.keys ?? [])
-            // This also gives the record a commit group, even if there is no index.
+            // This changes a page even if there is no index, so that a commit group exists to carry the new record.
             try connection.raiseSchemaVersion()
             let deferral = isDeferred ? Reindex.Deferral() : nil
             self.adoptions.append(
@@ -316,7 +325,7 @@ final class ConnectionDefinitions {
         try self.update(connection)
     }
 
-    /// Throws an error if the transaction uses versions for which it has no proof yet.
+    /// Throws an error if the transaction uses new versions, and no REINDEX has checked the data against them yet.
     func checkCommit() throws(EngineError) {
         guard self.adoptions.last?.isDeferred == true else { return }
         throw EngineError(code: FailureCode.error, message: "after PRAGMA defer_reindex, run REINDEX before you commit")

@@ -6,7 +6,8 @@ internal import Synchronization
 
 /// The exactly-once writes on an overlay that are not applied yet.
 struct UnsettledWrites {
-    /// The size of the uncut receipts at which the lane waits for the next commit group, in bytes.
+    /// The total size in bytes of the receipts that are in no commit group yet, at which the lane stops running
+    /// transactions until the next group is cut.
     private static let maximumSize = 4 << 20
 
     /// The write that runs in the lane.
@@ -62,7 +63,10 @@ extension Engine {
 extension Database {
     /// Returns `true` if a write may run in the lane. Always call ``endWrite(_:generation:)`` before the slice ends.
     func beginWrite(_ write: WriteID) -> Bool {
-        // `resolve` does these two steps in the opposite order, so at least one of both notices the other.
+        // A delayed write can arrive while its client already asks `resolve` about it. The client must never hear "not
+        // committed" about a write that then runs. This function marks the write as running, and then checks its
+        // exactly-once session. `resolve` ends that session, and then checks the mark. However the two interleave,
+        // either the write finds its session ended, or `resolve` finds the write running.
         self.state.withLock { $0.writes.running = write }
         return self.parts.writeSessions.withLock { $0.isOpen(write.session) }
     }
@@ -87,7 +91,8 @@ extension Database {
     func resolve(_ write: WriteID, after floor: LogIndex) throws(EngineError) -> Receipt {
         self.parts.writeSessions.withLock { $0.end(write.session) }
         try self.state.withLock { state throws(EngineError) in
-            // The leader of a later term has applied everything that can be committed (rule 7), even if it was deposed.
+            // If this node has become the leader in a later term than that of the write, it has applied every entry of
+            // the write's term that can ever be committed (rule 7). Its answer is true even if it was deposed since.
             guard let term = state.term, WriteSessions.hasBegun(write.session, by: term) else {
                 throw EngineError(code: FailureCode.notLeader, message: "not leader")
             }

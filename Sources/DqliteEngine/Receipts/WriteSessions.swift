@@ -21,7 +21,7 @@ struct WriteSessions {
     static let maximumCount: UInt64 = 1 << Self.counterBits - 2
     /// The number of ended sessions at which all other sessions end too, so that the list can be emptied.
     static let maximumEnded = 1 << 16
-    /// The number of the latest writes whose numbers no request may use again, at the least.
+    /// The minimum number of recent writes whose IDs the leader remembers, to reject a request that uses one again.
     static let rememberedWrites = 4096
 
     /// The numbers that were given out and are valid, unless they are in ``ended``.
@@ -44,6 +44,8 @@ struct WriteSessions {
     /// Returns `true` if a session began in `term`, or in one of the 8 million terms before it.
     static func hasBegun(_ session: UInt64, by term: Term) -> Bool {
         let began = session >> Self.counterBits
+        // Only the low 24 bits of the session's term are known, and they wrap around. Shifting the difference to the
+        // top of the word makes its 24th bit the sign, as in a comparison of TCP sequence numbers.
         return Int64(bitPattern: (term.rawValue &- began) << Self.counterBits) >= 0
     }
 

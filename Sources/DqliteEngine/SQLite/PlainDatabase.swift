@@ -28,7 +28,8 @@ package final class PlainDatabase {
     var definitions: Definitions
     /// The tables whose indexes ``check(mayBeReplaced:)`` could not compare with their rows, as SQL literals.
     var uncheckedTables: Set<String> = []
-    /// The names of SQLite that ``check(mayBeReplaced:)`` had to do without.
+    /// The built-in functions and collations of SQLite that ``check(mayBeReplaced:)`` has hidden, because the
+    /// application may have built the file's indexes with its own replacements of the same names.
     var doubtedNames: Set<DefinitionKey> = []
     /// The indexes that do not match their tables, because of damage or of another version of SQLite.
     var staleIndexes: Set<String> = []

@@ -13,7 +13,8 @@ package enum SQLiteVersion {
     /// ``SelfTest``.
     static let minimum: Int32 = 3_040_000
 
-    /// Returns `true` if a usual build of the oldest version has a definition. A later one can take any other name.
+    /// Returns `true` if a usual build of the oldest supported SQLite has this function or collation. Any other name
+    /// may be built into one version of SQLite and missing from another.
     static func alwaysHas(_ key: DefinitionKey) -> Bool {
         let names = key.kind == .collation ? "binary nocase rtrim" : self.oldestFunctions
         return names.split(whereSeparator: \.isWhitespace).contains(key.name[...])

@@ -49,7 +49,8 @@ final class RowReader {
         }
         var blank = Array("SQLite format 3\0".utf8) + [16, 0, 1, 1, 0, 64, 32, 32]
         blank += Array(repeating: 0, count: PageFile.pageSize - blank.count)
-        // The format of the schema, UTF-8, and an empty leaf.
+        // Set the schema format to 4 and the text encoding to UTF-8. Then make page 1 an empty leaf of a table, whose
+        // cell content starts at offset 4096.
         (blank[47], blank[59], blank[100], blank[105]) = (4, 1, 13, 16)
         try image.write(blank, number: 1)
         let database = try PlainDatabase(
@@ -95,7 +96,7 @@ final class RowReader {
         let alias = hasRowID ? ["rowid", "_rowid_", "oid"].first { !all.contains($0) } : nil
         if let alias { columns.insert(alias, at: 0) }
         columns = columns.map { $0.quoted() }
-        // Otherwise, SQLite may read one of the empty indexes.
+        // Force a scan of the table's own B-tree. Otherwise, SQLite may read one of the empty indexes.
         let key = try self.database.run("SELECT name FROM pragma_index_list(\(text)) WHERE origin = 'pk'").first ?? ""
         let source = name.quoted() + (hasRowID ? " NOT INDEXED" : " INDEXED BY \(key.quoted())")
         return Table(
@@ -140,6 +141,8 @@ final class RowReader {
     ) throws(EngineError) -> Int {
         let pages = self.methods.pointee.pages
         var (position, lost) = (0, 0)
+        // SQLite stops at the first damaged row. So present the page again without the rows up to that one, until all
+        // rows have been read or counted as lost.
         while position < page.rowCount {
             pages.root = table.root
             pages.content = page.leaf(from: position)

@@ -15,7 +15,8 @@ package final class EngineSession: Sendable {
         /// The time of the next alarm, or `nil` if none is set.
         var alarm: Instant?
         var completions: [@Sendable () -> Void] = []
-        /// The number of claims, or `nil` if the owner has never made one and so could not replace the session.
+        /// The number of calls of ``claim()`` that have not ended, or `nil` if there never was one. An owner that makes
+        /// no claims cannot replace its session, so the engine must not close it.
         var claims: Int?
         /// Whether the engine has decided to close the idle session.
         var isRetired = false
@@ -485,7 +486,8 @@ extension EngineSession: Job {
 
     func stopJob() { self.act { $0.stopForOthers(now: self.clock.now) } }
 
-    /// Runs the scheduled slice, unless it has already run or needs another thread. It then has another job.
+    /// Runs the scheduled slice. Does nothing if the slice has already run, or if it now needs another kind of thread,
+    /// for which another job was submitted.
     private func runSlice(for place: SlicePlace?, at thread: SliceThread) {
         if let slice = self.change({ $0.beginSlice(for: place) }) { self.run(slice, at: thread) }
     }
@@ -530,7 +532,8 @@ extension EngineSession: Job {
         switch thread {
         case .pool(let query) where !isBeginning || !(query.isLong || self.pool.isBusy): return next
         case .ending where !isBeginning: return next
-        // Other writers wait for this request, which would only return from the pool to the lane.
+        // The session holds the write lock, so other writers wait for its next request. Keep that request in the lane,
+        // because a pool thread would only pass it back there.
         case .lane where isBeginning && self.runner.holdsWriteLock:
             self.schedule(at: self.change { $0.putBack(next, at: .lane) })
             return nil
@@ -552,6 +555,9 @@ extension EngineSession: Job {
         case .waitsForWriteLock(let ticket):
             return self.change { $0.waitForWriteLock(ticket) } ? nil : .proceed(nil)
         case .moves(let place):
+            // A move to the lane's thread and back costs two thread switches, while all other writers wait for this
+            // transaction. If the statement is certain to be brief and the lane is idle, the calling thread therefore
+            // occupies the lane, and runs the statement itself.
             if case .caller = thread, place == .lane, self.runner.isBriefInTransaction, self.database.lane.enter() {
                 defer { self.database.lane.leave() }
                 return self.advance(after: nil, at: .callerInLane)

@@ -93,7 +93,8 @@ final class Execution: @unchecked Sendable {
         var isProven = false
         /// The value of ``Database/newestTerm`` when the request began.
         var term = Term.zero
-        /// Whether the response also waits for what the session's early responses have shown.
+        /// Whether the response also waits for what the session's *early responses* have shown. Those were sent inside
+        /// a write transaction without waiting for earlier transactions to commit.
         var confirmsEarlyResponses = false
         #if PlantedDefects
             /// See ``EngineDefects/keepsProofAfterRestart``.

@@ -42,7 +42,7 @@ package struct RequestContext: Hashable, Sendable {
     package var resolvesAfter: LogIndex?
     /// The message with which statements that write must fail, or `nil` if the client may write.
     package var writeDenial: String?
-    /// The part of the request in a turn, or `nil` if it has none.
+    /// The role of the request in a turn (rule 86), or `nil` if it is not part of one.
     package var turn: TurnRole?
 
     package init() {}

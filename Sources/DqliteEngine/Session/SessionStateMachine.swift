@@ -170,7 +170,8 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         return operation
     }
 
-    /// Returns when the operation will have taken this long, or `nil` while it waits for another client or its own.
+    /// Returns when the operation will have worked for `duration`. Returns `nil` while it waits for the write lock, or
+    /// for its client to read the result.
     func time(afterWorking duration: Duration) -> Instant? {
         guard case .operating(let run) = self.state, run.stop == nil else { return nil }
         switch run.phase {
@@ -230,7 +231,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
     /// that its client learns the outcome. Call this again until the session closes.
     mutating func end() -> Action { self.isIdle ? self.close(because: .ended) : self.stop(because: .ended) }
 
-    /// Stops an operation whose pool thread other clients need.
+    /// Stops a running operation because other clients need its pool thread.
     mutating func stopForOthers(now: Instant) -> Action {
         guard case .operating(let run) = self.state, case .running = run.phase, run.place != .lane else {
             return .none
@@ -251,7 +252,8 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
             switch run.phase {
             case .begins, .proceeds:
                 self.state = .operating(run)
-                // Its job may wait for a thread for a long time. A job that only ends the operation does not.
+                // The job that is already scheduled may wait a long time for a thread. Schedule another one that only
+                // ends the operation, because any pool thread may run that.
                 return run.place == .lane ? .wakeLane : .schedule(.ending)
             case .awaitsCommit(_, isDone: true) where !reason.endsWaitForCommit: return .none
             case .awaitsCommit, .waitsForWriteLock: run.place = .ending
@@ -519,6 +521,9 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
     /// - Returns: `true` if the slice ends here, or `false` if it continues immediately.
     mutating func waitForWriteLock(_ ticket: WriterQueue.Ticket) -> Bool {
         self.changeRun { run in
+            // The slice requested the write lock before it called this, without holding the lock of the state machine.
+            // Another thread may have granted or denied the request in between. No second event would follow, so the
+            // slice must not wait in that case.
             if case .running(let event?) = run.phase, event.ticket == ticket {
                 run.stop = run.stop ?? event.timeout
                 return false

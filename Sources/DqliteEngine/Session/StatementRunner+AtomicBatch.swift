@@ -84,7 +84,8 @@ extension StatementRunner {
         throw EngineError(code: FailureCode.changedRead, message: "the result of a checked read has changed")
     }
 
-    /// Returns the error of a batch whose checked read has failed. Its client has seen rows instead.
+    /// Returns the error of an optimistic batch in which a checked read has failed. The same read returned rows to the
+    /// client earlier, so the error counts as a changed result.
     static func failureOfCheck(_ error: EngineError) -> EngineError {
         guard error.code != FailureCode.notLeader else { return error }
         var changed = error

@@ -28,7 +28,7 @@ extension StatementRunner {
     /// - Returns: The response, or the one to send instead.
     func gate(_ response: Execution.Response) -> Execution.Response {
         let execution = self.running
-        // Even a response that shows nothing has an outcome.
+        // Even a response that shows no data must wait for the request's own commits, because it reports their outcome.
         execution.gate.transaction = execution.effects.commits?.last
         execution.gate.needsProof = false
         if self.respondsEarly() { return response }
@@ -40,7 +40,12 @@ extension StatementRunner {
                 execution.gate.needsProof = false
             }
         #endif
-        // Clients ignore the failure of Finalize, so it must not be the only report of a loss.
+        // The session may have sent early responses, which left before the transactions that they showed were
+        // committed. This response waits for those transactions instead, and fails if they are lost. So a client that
+        // sees its COMMIT or ROLLBACK succeed knows that all earlier results were true.
+        //
+        // Prepare and Finalize do not take on this job. Clients ignore the failure of Finalize, so it must not be the
+        // only report of a loss.
         guard let early = self.shownEarly, execution.kind != .prepare, execution.kind != .finalize else {
             return response
         }
@@ -58,7 +63,7 @@ extension StatementRunner {
     private func showsState(_ response: Execution.Response) -> Bool {
         switch response {
         case .empty, .rejection, .stopped, .lost: return false
-        // A node need not prove that it is the leader in order to deny it.
+        // The error "not leader" needs no proof of leadership.
         case .failure(let error) where error.code == FailureCode.notLeader: return false
         case .result, .statement, .rows, .heldRows, .failure:
             // BEGIN, SAVEPOINT, and ROLLBACK succeed or fail in the same way in every state.
@@ -76,10 +81,12 @@ extension StatementRunner {
         #endif
     }
 
-    /// Returns `true` if the response need not wait, because the end of its transaction will.
+    /// Returns `true` if the response may be sent *early*, before the transactions that it shows are committed. A later
+    /// response, usually that of COMMIT or ROLLBACK, then waits for them. Without this, a transaction would hold the
+    /// write lock while it waits for the commit of the previous one, and the two could not share a commit group.
     private func respondsEarly() -> Bool {
         let execution = self.running
-        // The leader confirms the responses of a private copy.
+        // A response from a private copy needs no gate, because the leader runs the statement again and compares.
         if self.isOnCopy { return true }
         let accepts =
             execution.context.acceptsEarlyResponse || (self.encoding == .dqlite && self.configuration.respondsEarly)

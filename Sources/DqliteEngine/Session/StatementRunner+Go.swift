@@ -1,7 +1,7 @@
 internal import DqliteProtocol
 internal import DqliteSQL
 
-/// Ends a transaction that a Go program takes for ended, although SQLite has kept it (rule 88).
+/// Ends a transaction that a Go program believes to have ended, although SQLite has kept it open (rule 88).
 ///
 /// After a failed `Tx.Commit`, `database/sql` returns the connection to its pool, and go-dqlite sends no ROLLBACK. The
 /// writes of the next user would succeed in the old transaction, and would never be committed.
@@ -40,14 +40,16 @@ extension StatementRunner {
     func checkAbandonedTransaction(before statement: Statement, on connection: Connection) throws(EngineError) {
         guard self.goTransaction == .abandoned else { return }
         guard statement.traits.contains(.isTransactionControl), SQLText.hasRollback(statement.sql) else {
-            // With this code, `database/sql` discards the connection. It repeats only the calls of the pool.
+            // With this code, `database/sql` discards the connection. It repeats the call on another one only if the
+            // program has made it on the pool, and not on a specific connection or transaction.
             throw EngineError(
                 code: FailureCode.notLeader,
                 message: "the statement was not run, because an earlier request could not commit its transaction, "
                     + "which was rolled back; send ROLLBACK, or connect again")
         }
         guard !self.isInTransaction else { return }
-        // SQLite rejects a ROLLBACK without a transaction.
+        // The node has already rolled back, and SQLite rejects a ROLLBACK without a transaction. So begin an empty one
+        // for the client's ROLLBACK to end.
         connection.isBrief = false
         connection.progress.begin(isBrief: false)
         try connection.execute("BEGIN")

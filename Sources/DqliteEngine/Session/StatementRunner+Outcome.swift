@@ -91,6 +91,10 @@ extension StatementRunner {
             let remains = self.hasChangesInTransaction || (execution.effects.hasChangedSession && self.overlay != nil)
             return remains ? .unknown : .notCommitted
         }
+        // The request has added the transactions from `first` to `last` to the overlay, as a script in autocommit mode
+        // can. They commit in order. If the gate waits for nothing anymore, all of them are committed. If the last one
+        // is lost, the request is *not committed* only if the first one is lost too. Otherwise, the client could repeat
+        // statements that have already had their effect.
         if execution.gate.transaction == nil { return .committed }
         let outcome = last == execution.effects.dropped ? .notCommitted : self.database.outcome(of: last)
         return outcome == .notCommitted && first != last ? self.database.outcome(of: first) : outcome
@@ -127,7 +131,8 @@ extension StatementRunner {
     /// Says with the code or the message that a request may have had effects. The dqlite encoding has no outcome.
     private func showOutcome(in error: inout EngineError) {
         let execution: Execution = self.running
-        // A repeated COMMIT finds no transaction, and drivers know what their usual code means for it.
+        // Drivers may repeat a request that is only COMMIT, because the second attempt finds no transaction and fails.
+        // So it keeps the usual code, which drivers know.
         let isOnlyCommit: Bool = execution.isAtFirstStatement && execution.effects.hasEndedWithCommit
         if execution.effects.commits != nil, !isOnlyCommit {
             // go-dqlite turns these codes into ErrBadConn, after which database/sql repeats the call.
@@ -139,7 +144,8 @@ extension StatementRunner {
             default: break
             }
         }
-        // Clients already doubt an I/O error, and know that an error does not undo earlier statements.
+        // Add a note about remaining changes to the message only where a client would not expect them. It already
+        // treats an I/O error as uncertain, and knows that an error does not undo the earlier statements of a script.
         error.mentionsChanges = execution.isAtFirstStatement && error.code & 0xff != FailureCode.inputOutput
     }
 

@@ -50,7 +50,8 @@ extension StatementRunner {
             connection.definitions?.allowsBriefWrites != false, let statement = execution.run.statement,
             statement.isBrief
         else { return false }
-        // A trial must not open the snapshot of the transaction, because its statement may never run.
+        // A trial reads the statement's row in advance, so it must run only if the transaction already has its
+        // snapshot. Otherwise, it would open one for a statement that may never run.
         if statement.trial != nil, execution.context.isBatch || !connection.isWriting { return false }
         switch execution.kind {
         case .exec, .execSQL, .query, .querySQL: return true
@@ -131,6 +132,8 @@ extension StatementRunner {
         do throws(EngineError) {
             statement = try self.compileNext(sql, on: try self.use(view))
         } catch {
+            // The view was only a guess, because SQLite's authorizer reports what a statement uses while it is
+            // compiled. If the statement needs the session's own connection, compile it there again.
             guard view == .committed, self.reader?.connection.authorizer.needsOverlay ?? false else { throw error }
             view = .overlay
             statement = try self.compileNext(sql, on: try self.use(view))

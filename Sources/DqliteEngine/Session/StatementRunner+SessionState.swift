@@ -1,7 +1,8 @@
 internal import CDqliteSQLite
 internal import DqliteProtocol
 
-/// Tells a client whether a new session could replace this one, and lets that session continue the counts (rule 74).
+/// Tells a client whether a new session could replace this one, and lets that session continue the values of
+/// `changes()`, `total_changes()`, and `last_insert_rowid()` (rule 74).
 extension StatementRunner {
     /// The largest count that a session can continue from. Later changes cannot overflow it.
     private static let largestCount: Int64 = 1 << 62

@@ -41,7 +41,8 @@ extension StatementRunner {
                 }
                 switch try self.findStatement(at: thread) {
                 case .found: execution.stage = .writeLock
-                // This response would skip `prepareCopy`.
+                // SQL without a statement would respond without passing `prepareCopy`, which begins each transaction on
+                // a private copy. Leave it to the leader.
                 case .none where self.isOnCopy: throw Self.notOnCopy
                 case .none: return .finished(.result(self.result))
                 case .needsPool: return .moves(.pool(execution.firstSlice))
@@ -241,7 +242,7 @@ extension StatementRunner {
             execution.run.earlierTotal = connection.counts.total
         }
         execution.run.mayCommitTemporary = traits.contains(.mayCommit) && connection.isWritingTemporary
-        // Only reads can accept an older state.
+        // A request that accepts stale data needs no proof of leadership, but only as long as it reads.
         if self.holdsWriteLock { execution.gate.isProven = false }
         // The rows of a writing statement in autocommit mode show its own changes, so hold them until it is committed.
         if traits.contains(.writes), !traits.contains(.isTemporary), statement.columnCount > 0,
@@ -258,7 +259,8 @@ extension StatementRunner {
             execution.run.hasSavepoint = true
         }
         if connection.view == .overlay, !connection.isWriting { connection.evictedPages(resetting: true) }
-        // EXPLAIN resets the number of changed rows. So examine a write before it runs, unless it reads that number.
+        // `examine` decides whether later runs are brief enough for the caller's thread. It uses EXPLAIN, which resets
+        // the number of changed rows. So examine a write before it runs, unless it reads that number.
         if traits.contains(.changesRows), !traits.contains(.readsChanges), !statement.isLong,
             self.isInWriteTransaction(on: connection)
         {
@@ -361,8 +363,8 @@ extension StatementRunner {
             execution.effects.hasChangedRows = true
             connection.rowsHaveChanged()
         }
-        // SQLite reads the statistics only with the schema. Without an open transaction, this is a second one, but in
-        // the same commit group.
+        // Other connections load new statistics only when they read the schema again, so raise the schema's version. In
+        // autocommit mode, this is a second transaction, but it is in the same commit group as the first.
         if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {
             self.assertMayWrite()
             do { try connection.raiseSchemaVersion() } catch {
@@ -390,7 +392,7 @@ extension StatementRunner {
         if execution.run.stream.columnsHaveChanged { self.forget(statement) }
         switch end {
         case .statementEnded:
-            // An integrity check turns a failed read into a row.
+            // `PRAGMA integrity_check` reports a failed read of a page as a row, and succeeds. Make it an error.
             if !statement.traits.contains(.writes), let code = connection.takeFailedRead() { throw self.failure(code) }
             // End the statement before the result, because the sink may pause the result for a long time.
             try self.endStatement()

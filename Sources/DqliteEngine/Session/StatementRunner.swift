@@ -60,7 +60,7 @@ final class StatementRunner: @unchecked Sendable {
     var stateLoss: OverlayLoss?
     /// The newest transaction that an early response may have shown, until another response has waited for it.
     var shownEarly: OverlayTransaction?
-    /// Whether the client has results from its own replica that no replay has confirmed yet (rule 86).
+    /// Whether the client has results from a private copy that this leader has not reproduced yet (rule 86).
     var awaitsReplay = false
     var execution: Execution?
     var meter = Meter()
@@ -154,7 +154,8 @@ final class StatementRunner: @unchecked Sendable {
     ///   for one, or if the wait ended early.
     func advance(after outcome: CommitOutcome?, at thread: SliceThread) -> SliceEnd {
         let execution = self.running
-        // A session that holds the write lock must not wait for others.
+        // A long query pauses to let other long queries run. A session that holds the write lock must not pause,
+        // because all writers would wait with it.
         if case .pool(let query) = thread, !self.holdsWriteLock { self.stopFlag.query = query }
         defer { self.stopFlag.query = nil }
         let time: Int64? = execution.context.turn?.time
@@ -170,7 +171,7 @@ final class StatementRunner: @unchecked Sendable {
         case .replay(let held, let part): return self.replay(held, from: part)
         case .begin:
             guard let write = execution.context.write, let floor = execution.context.resolvesAfter else { break }
-            // The search can read megabytes.
+            // The search for the write's receipt can read megabytes, which is too much for the caller's thread.
             if case .caller = thread { return .moves(.pool(.preparation)) }
             do { return self.finish(try self.resolve(write, after: floor)) } catch { return .finished(.failure(error)) }
         default: break

@@ -22,7 +22,8 @@ extension StatementRunner {
 
     /// Opens a connection to a private copy. It has none of the application's functions, collations, and modules.
     func connectCopy() throws(EngineError) -> Writer {
-        // Without its replacement, SQLite's own definition would run.
+        // The application may have replaced a function or collation of SQLite that the schema uses. This connection
+        // lacks the replacement, so SQLite's own would run, and give other results than on the leader.
         if ConnectionDefinitions(of: self.database, .committed).mayMisreadSchema { throw Self.notOnCopy }
         var limits: EngineConfiguration = self.configuration
         limits.maximumValueSize = min(limits.maximumValueSize, Self.maximumCopySize / 4)
@@ -32,12 +33,14 @@ extension StatementRunner {
             .overlay, of: self.database.pager, authorizer: authorizer, stopFlag: self.stopFlag, limits: limits,
             isPrivate: true)
         connection.progress.maximumCacheSize = Self.maximumCopySize
-        // SQLite does not fail if an index lacks its collation. It plans without that index, and remembers this.
+        // SQLite does not fail if an index lacks its collation. It plans without that index, and remembers this. So
+        // mark the connection when SQLite asks for a collation, which makes its statements go to the leader.
         sqlite3_collation_needed(connection.handle, Unmanaged.passUnretained(authorizer).toOpaque()) {
             context, _, _, _ in
             Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue().hasAllowedState = true
         }
-        // The authorizer does not report the functions in the default of a column.
+        // Random values would differ from the leader's. The authorizer does not report the functions in the default of
+        // a column, so replace them with functions that fail.
         for (name, arguments): (String, Int32) in [("random", 0), ("randomblob", 1)] {
             let result: Int32 = sqlite3_create_function_v2(
                 connection.handle, name, arguments, SQLITE_UTF8 | SQLITE_INNOCUOUS, nil,
@@ -66,7 +69,9 @@ extension StatementRunner {
         let name: String = Self.transactionOfClient
         try self.perform(on: connection) { () throws(EngineError) in
             if case .next(let keepsChanges) = boundary {
-                // The leader refuses the COMMIT of a transaction that violates a deferred foreign key.
+                // The client's previous transaction ends here, and the next one must see what the leader will have. The
+                // leader refuses the COMMIT of a transaction that violates a deferred foreign key, but RELEASE does not
+                // check that. So undo such a transaction here too.
                 var (violations, highest): (Int32, Int32) = (0, 0)
                 sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0)
                 if !keepsChanges || violations != 0 { try connection.execute("ROLLBACK TO \(name)") }
