@@ -23,7 +23,7 @@ extension DqliteDatabase {
     ///
     /// A failed row waits for its pause even if you correct it, but a new leader retries all rows at once. The query
     /// runs again after each commit that changes what it reads, so a job can change or cancel others. If a job commits
-    /// changes and its row is still due, it runs again at once, and takes turns with the others after 16 runs. If the
+    /// changes and its row is still due, it runs again at once, and alternates with the others after 16 runs. If the
     /// selected values stay the same for 16 runs, each further one waits for a quarter of a second.
     ///
     /// A job's writes wait up to 10 minutes for the write lock, unless their options have a timeout, because a failed

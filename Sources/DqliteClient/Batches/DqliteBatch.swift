@@ -73,7 +73,8 @@ public struct DqliteBatch: Sendable {
         return DqliteBatchStatement(index: self.elements.count - 1, element: element) { $0 }
     }
 
-    /// Stands for the whole batch where the client needs one statement.
+    /// A query that represents the whole batch where the client needs a single statement. It has the SQL of the first
+    /// one.
     var summary: DqliteQuery {
         let onlyChecks = self.reads != nil && self.elements.isEmpty
         return DqliteQuery(unsafeSQL: self.elements.first?.query.sql ?? "", isReadOnly: onlyChecks)

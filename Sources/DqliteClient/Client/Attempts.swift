@@ -20,7 +20,8 @@ struct Attempts: Sendable {
     mutating func pause(after error: DqliteError, isIdempotent: Bool) async -> Bool {
         let reaction = error.reaction(of: self.run == nil ? .call : .callOfWork)
         guard reaction != .fail, isIdempotent || error.outcome == .notCommitted else { return false }
-        // Background work has nobody to whom it could pass the refusal.
+        // After an overload, the caller decides whether to try again. Background work has no such caller, so it
+        // retries.
         guard !error.isOverload || self.run != nil else { return false }
         self.wasBusy = error.isBusy ? error : nil
         return await self.pause()

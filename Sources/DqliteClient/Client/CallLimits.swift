@@ -58,7 +58,8 @@ final class CallLimits: Sendable {
     static let maximumRequests = 64
     /// The number of sessions on a socket. Together with the reserve, this is what a node allows by default.
     static let maximumSessions = 256
-    /// The number of further sessions, and that of further requests, for databases that have none and nested calls.
+    /// The number of further sessions, and that of further requests, that are kept for databases that have none, and
+    /// for calls within closures.
     private static let reserve = 64
     /// The number of sessions if each has a socket. With those of other calls, this is what a node allows by default.
     private static let maximumSockets = 768

@@ -5,7 +5,7 @@ import Synchronization
 /// Limits how many calls do something at the same time. The others wait in order until their deadlines, unless
 /// there are too many.
 final class CallSemaphore: Sendable {
-    /// The calls of one database.
+    /// The calls of one database, which the semaphore counts separately so that busy databases cannot starve it.
     final class Share: Sendable {
         /// The number of permits that they have. It changes only under the lock of their ``CallSemaphore``.
         fileprivate let taken = Atomic(0)
@@ -101,11 +101,16 @@ final class CallSemaphore: Sendable {
 
     /// Takes a permit and returns `true` if one is free for the share.
     private func grant(to share: Share?, at depth: Int, _ taken: inout Usage) -> Bool {
+        // The limit depends on the caller. Suppose that closures hold all permits, and each of them makes a call that
+        // needs another one. With a single limit, they would wait for each other until they time out. Each level of
+        // nesting therefore has a higher limit than the level around it. Likewise, a database without any permit may
+        // use the reserve, so that it does not wait for the write lock of another one.
         var limit: Int = self.limit + min(2 * depth, Self.nestedPermits)
         if share?.isIdle == true {
             limit += self.reserve
         } else if depth > 0 {
-            // Each share can have one permit of the reserve. Most of the rest remains for those that have none.
+            // A nested call also has to get past the permits that shares have taken from the reserve, one each. It may
+            // use a further third of the reserve, so that most of the rest remains for shares without a permit.
             limit += min(self.reserve, taken.shares + self.reserve / 3)
         }
         guard taken.permits < limit else { return false }

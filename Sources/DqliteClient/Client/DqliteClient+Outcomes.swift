@@ -22,11 +22,14 @@ extension DqliteClient {
         var options = options
         options.context.write = write
         options.context.write?.resolves = true
-        // Background work also asks a leader to which it may not write.
+        // Background work may write only to its own node, but must be able to ask any leader for an outcome.
         let run = attempts.run.take()
         defer { attempts.run = run }
         guard self.now < attempts.deadline else { throw loss }
-        // An error of the question says nothing about the write, so the caller gets `loss`.
+        // The question is the write's own request with `resolves` set, so the leader runs nothing, and looks for the
+        // receipt. It has three answers: the stored response or error of a committed write, "not committed", or "no
+        // longer known". Any other error is a failure of the question itself, and says nothing about the write. The
+        // client then asks again, and the caller gets `loss` if the time runs out.
         let answer: Result<Value?, DqliteError>? = try? await self.retry(&attempts, for: .read) {
             (lease, attempts) async throws(DqliteError) -> Result<Value?, DqliteError>? in
             guard lease.connection.opened.clusterNumber == write.cluster else { return .failure(loss) }

@@ -14,7 +14,7 @@ extension DqliteClient: Service {
     /// Does the same as ``run()``, but ignores a graceful shutdown.
     package func runUntilCanceled() async {
         guard self.mainDatabase == nil, self.board.begin() else {
-            // The other client does the work, or an earlier call.
+            // There is nothing to do if this client shares the connections of another one, or is already running.
             while !Task.isCancelled { await self.board.eventLoop.wait(for: .seconds(86_400)) }
             return
         }
@@ -174,6 +174,8 @@ extension DqliteClient: Service {
             let isBusy = leader.isBusy
             defer { wasBusy = isBusy }
             if Task.isCancelled { return }
+            // Only calls that stay in flight need a liveness check, because a frozen leader would keep them waiting
+            // until their timeouts. So check only if the connection was busy at two looks in a row.
             guard isBusy, wasBusy else {
                 leader.refreshAppliedIndex()
                 continue
@@ -205,7 +207,8 @@ extension DqliteClient: Service {
         } catch {
             if Task.isCancelled { return nil }
             if error.code == .deadlineExceeded, leader.timeUntilSilent(for: timeout) != nil { return true }
-            // Open results can use up the requests of a connection.
+            // The check can fail only because open results have used up the requests that a connection may have. That
+            // says nothing against the leader.
             if error.reaction(of: .call) == .retry { return true }
             self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
             self.board.note(error)
@@ -245,11 +248,11 @@ extension DqliteClient: Service {
         await withTaskGroup(of: Bool?.self) { group in
             for address in self.board.voters where address != leader {
                 group.addTask {
-                    // A member that cannot be reached has no say.
+                    // Ignore a member that cannot be reached.
                     guard let link = try? await self.dialer.connect(to: address) else { return nil }
                     defer { link.close(DqliteError(.connectionClosed)) }
                     let timeout: Duration = self.dialer.configuration.connectTimeout
-                    // Nor has one that does not respond.
+                    // Also ignore a member that does not respond.
                     return try? await self.dialer.leader(on: link, timeout: timeout) == leader
                 }
             }

@@ -34,7 +34,8 @@ public final class DqliteClient: DqliteQueryable {
     let requiresDatabase: Bool
     /// The name or the URI with which sessions open the database.
     let openedDatabase: String
-    /// The database as requests name it: empty if session 0 has opened it.
+    /// The database's name for requests without a session. It is empty if this is the database that the connection's
+    /// shared session 0 has opened.
     let namedDatabase: String
     /// A description of the first invalid setting, or `nil`.
     private let problem: String?
@@ -176,7 +177,8 @@ public final class DqliteClient: DqliteQueryable {
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         var options = options
-        // A follower can apply an entry before the leader does.
+        // The client may have seen an entry in a local read on a follower, which can apply it before the leader does.
+        // The leader must then wait for that entry, or this read would go back in time.
         if self.readers.isUsed {
             options.context.minimumIndex = max(
                 options.context.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
@@ -277,7 +279,8 @@ public final class DqliteClient: DqliteQueryable {
                     if await attempts.pause(after: error, isIdempotent: isIdempotent) { return nil }
                     throw attempts.lastError(isIdempotent ? error.with(outcome: .notCommitted) : error)
                 }
-                // Asking ends the exactly-once session of this connection.
+                // The response was lost, so ask the leader for the write's receipt. That question ends the exactly-once
+                // session that all calls on this connection share, so later calls need a new connection.
                 self.board.forget(leader)
                 let value = try await self.resolve(write, after: error, options, &attempts, send: send)
                 guard value != nil || self.now < attempts.deadline else { throw error.with(outcome: .notCommitted) }

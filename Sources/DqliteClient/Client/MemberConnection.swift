@@ -42,8 +42,9 @@ final class MemberConnection: Sendable {
         /// Records that the session no longer waits for the write lock.
         func endWait() { self.ticket.withLock { $0.releaseOwn() } }
 
-        /// Runs a call that has no session of its own. If it borrows one, leaves nothing there for the next call (rule
-        /// 71). In session 0, the node itself refuses statements that would.
+        /// Runs a call that has no session of its own. If it borrows a session, makes sure that the next call finds no
+        /// open transaction, setting, or TEMP object there (rule 71). In the shared session 0, the node itself refuses
+        /// statements that would leave such state.
         func leavingNoState<Value>(
             of query: DqliteQuery, _ file: String, _ line: Int, _ send: () async throws(DqliteError) -> Value
         ) async throws(DqliteError) -> Value {
@@ -57,7 +58,8 @@ final class MemberConnection: Sendable {
             self.hasState.store(SQLText.mayChangeSession(query.sql), ordering: .relaxed)
             guard SQLText.mayBegin(query.sql) else { return try await send() }
             let result: Result<Value, DqliteError> = await Result.of(send)
-            // Only the node knows whether a transaction is still open. ROLLBACK has this error if none is.
+            // The SQL may have begun a transaction, and only the node knows whether that is still open. So send
+            // ROLLBACK, which fails with SQLITE_ERROR in the good case that no transaction is open.
             let failure: DqliteError? = await self.connection.rollBack(file: file, line: line)
             guard case .success = result, failure?.server?.extendedResultCode != FailureCode.error else {
                 return try result.get()
@@ -79,7 +81,8 @@ final class MemberConnection: Sendable {
     let address: DqliteAddress
     /// The address by which the cluster knows the member. It differs from ``address`` behind a forwarded port.
     let advertisedAddress: DqliteAddress
-    /// The member's versions of the definitions that are newer in this process, or `nil` if nobody has asked yet.
+    /// The member's versions of the functions, collations, and modules of which this process has newer versions, or
+    /// `nil` if the client has not asked yet.
     let olderDefinitions = Mutex<[String: UInt64]?>(nil)
     private let dialer: Dialer
     /// Session 0 with the protobuf encoding, or the first connection with the dqlite encoding.
@@ -262,7 +265,8 @@ final class MemberConnection: Sendable {
     /// See ``ConnectionLink/timeUntilSilent(for:)``.
     func timeUntilSilent(for limit: Duration) -> Duration? { self.first.link.timeUntilSilent(for: limit) }
 
-    /// Asks for a recent log index, without which the outcome of the next write could stay unknown.
+    /// Asks for a recent log index. A write remembers such an index, and the leader can prove that the write was not
+    /// committed only if it still has all receipts since then.
     func refreshAppliedIndex() {
         if self.hasExactlyOnceSocket { self.first.requester.post(LeaderRequest()) }
     }

@@ -284,7 +284,7 @@ struct Requester: Sendable {
     }
 
     /// Returns the frame of a request. For a node in the same process, returns its body and its envelope instead.
-    /// For a turn, returns both the frame and the envelope.
+    /// For a request in a turn (rule 86), returns both the frame and the envelope.
     private func encode<Message: AnyRequestWithResponse>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
     ) throws(DqliteError) -> (ByteBuffer, RequestHeader?, OutgoingRequest.Envelope?) {

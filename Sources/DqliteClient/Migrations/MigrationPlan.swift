@@ -19,7 +19,7 @@ struct MigrationPlan {
     /// The migrations that an imported database already has.
     private var imported: [DqliteMigration] = []
     /// The migrations that this call has applied. Two programs with different texts for a migration would otherwise
-    /// take turns to apply it forever.
+    /// apply their texts alternately, forever.
     private var finished: Set<String> = []
 
     init(_ list: DqliteMigrations) throws(DqliteError) {

@@ -4,7 +4,8 @@ import NIOCore
 /// Runs a live query in a session on one member, and moves to another session when that one fails.
 ///
 /// Between two results, the session has a request that the node answers when a commit changes the pages that were read.
-/// After a run without a new result, the node runs a fixed query itself, and answers only when its rows have changed.
+/// Such a commit often changes only other rows on these pages. If the query is *fixed*, which means that no closure
+/// computes its SQL or parameters, the node can run it again itself, and answer only when its rows have changed.
 final class Observer<Value> {
     /// An error that is no fault of the closure.
     private struct Interruption: Error {
@@ -29,7 +30,7 @@ final class Observer<Value> {
     private var nextRun = NIODeadline.distantPast
     /// The time of the next run if no commit causes one before, or `nil` without an interval.
     private var nextRefresh: NIODeadline?
-    /// The mark of the client's writes when the last result was returned, or `nil` if that result had no rows.
+    /// The ``WriteCounter/mark`` when the last result was returned, or `nil` if that result had no rows.
     private var writeMark: UInt64?
     /// The number of results in a row that were equal to the one before.
     private var repeats = 0
@@ -65,7 +66,8 @@ final class Observer<Value> {
         if self.digest == nil { try await self.prepare() }
         let (value, summary) = try await self.nextResult(evenIfEqual: self.mayHaveChangedRows())
         self.repeats = exchange(&self.digest, with: summary.digest) == summary.digest ? self.repeats + 1 : 0
-        // A loop that writes next to its rows, without ever finishing them, must not occupy the database.
+        // The same result keeps returning if the program's loop writes to the pages of its rows, but never changes the
+        // rows themselves. Slow such a loop down, so that it does not occupy the database.
         if self.repeats > 1 { await self.client.board.eventLoop.wait(for: .milliseconds(min(self.repeats - 1, 1000))) }
         self.workerRun = WorkerRun.current(for: self.client)
         await self.workerRun?.beginResult(of: ObjectIdentifier(self))
@@ -85,8 +87,9 @@ final class Observer<Value> {
         return value
     }
 
-    /// Returns `true` if the loop may have changed the rows of the last result. If equal rows have replaced them since,
-    /// no run can tell, because the state in between is gone (rule 53).
+    /// Returns `true` if the program may have changed the rows of the last result while it handled them. The next
+    /// result must then be delivered even if it is equal (rule 53). For example, the program deletes a job's row, and
+    /// another client inserts an equal one. Comparing the two results would hide the new job.
     private func mayHaveChangedRows() async -> Bool {
         guard let mark = self.writeMark, self.writes.hasWritten(to: self.database, since: mark) else { return false }
         return await self.mayHaveChanged()
@@ -111,7 +114,8 @@ final class Observer<Value> {
             } catch let interruption as Interruption {
                 self.session.take()?.drop()
                 failures += 1
-                // Even the leader lacks the definition. A rollout takes longer than any timeout.
+                // Even the leader lacks a function, collation, or module that the query needs. Wait without a limit,
+                // because the rollout of the release that adds it can take longer than any timeout.
                 if interruption.reason.code == .sqlite, self.client.awaitsDefinition(interruption.reason) {
                     await self.client.waitForDefinition(after: interruption.reason, isFirst: !isWaiting)
                     try Task.checkCancellation()
@@ -119,7 +123,8 @@ final class Observer<Value> {
                     continue
                 }
                 if attempts == nil { attempts = try self.client.begin(self.observation.options, onlyReads: true) }
-                // One error from a node that has just returned does not explain the time before.
+                // Report the query as cut off if either of the last two attempts was. A node that has just become
+                // reachable again can fail in another way once, which does not explain the long wait before.
                 let isCutOff = exchange(&wasCutOff, with: interruption.isCutOff) || interruption.isCutOff
                 try await self.pause(after: interruption.reason, failures: failures, isCutOff: isCutOff, &attempts!)
             }
@@ -185,8 +190,10 @@ final class Observer<Value> {
         }
         let start = self.client.now
         let result = await CallSemaphore.holding {
-            // The node collects changes from the first query on. A commit just before it could have a row that the
-            // parameters exclude, because the closure has computed them earlier still.
+            // The node collects changed pages only from the first query on, so run an empty query first. Otherwise, the
+            // closure could compute a parameter such as the current time, and another client could then commit a row
+            // with a later time just before the first query. The query would exclude that row, and no change would wake
+            // it.
             if !self.observation.hasFixedQueries {
                 _ = try await snapshot.query(
                     "SELECT 1 WHERE 0", options: .defaults.measured, file: self.observation.file,
@@ -200,7 +207,8 @@ final class Observer<Value> {
             readers.avoid(session.address)
             throw Interruption(reason: reason)
         }
-        // This process or the node may have been paused. A query that is too slow fails again.
+        // Retry the first timeout, because this process or the node may only have been paused. A query that is really
+        // too slow times out again, and that error goes to the caller.
         let wasLate = exchange(&self.wasLate, with: false)
         if case .failure(let error as DqliteError) = result, error.code == .deadlineExceeded, !wasLate {
             self.wasLate = true
@@ -210,7 +218,9 @@ final class Observer<Value> {
         options.context.awaitsChange = true
         options.context.wantsDigest = false
         if session.opened.has(.awaitChange) {
-            // While the loop handles a result, equal rows can replace its own, which only the pages show (rule 53).
+            // With `reads`, the node wakes the client only if the rows differ. Leave them out if the program is about
+            // to handle rows. It may delete one that another client inserts again, and only the changed pages would
+            // show that (rule 53).
             let isResult = evenIfEqual || summary.digest != self.digest
             var request = AwaitChangeRequest()
             if !isResult || !summary.hasRows { request.reads = summary.reads ?? [] }

@@ -9,7 +9,7 @@ extension DqliteClient {
         options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
-        // The batch, or the run with the lock, is the write.
+        // This call does not count as a write. The batch that commits it does, or else the run with the write lock.
         try await self.call(.transaction, sql: nil, writes: false, options, file, line) {
             options async throws -> (value: Value, results: DqliteBatchResults) in
             guard self.mayReadOnAnyNode(.local) else { return try await self.withLock(options, file, line, body) }
@@ -37,7 +37,8 @@ extension DqliteClient {
         own.context.wantsDigest = true
         own.sendsSQLUnchanged = options.sendsSQLUnchanged
         let snapshot = DqliteSnapshot(on: session, options: own)
-        // The closure must not do in this run what would fail in one with the lock.
+        // Register an open transaction, so that a call that would deadlock in the run with the write lock already fails
+        // in this run. Otherwise, the mistake would show only after a conflict.
         let state = TransactionState(on: session.link)
         let open = OpenTransaction.current + [OpenTransaction(client: self, state: state)]
         let end = await CallSemaphore.holding {
@@ -47,7 +48,8 @@ extension DqliteClient {
         let summary = snapshot.end()
         if let interruption = summary.interruption { throw interruption }
         guard let reads = summary.reads else { return nil }
-        // The error of a closure can come from old rows too.
+        // If the closure has thrown, still check its reads, without any writes. It may have thrown only because it read
+        // outdated rows, and must then run again.
         var batch = (try? end.get().1) ?? DqliteBatch()
         batch.reads = reads
         return (end.map { $0.0 }, batch)

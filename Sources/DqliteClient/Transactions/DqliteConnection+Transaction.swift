@@ -100,7 +100,8 @@ extension DqliteConnection {
     ) async throws(DqliteError) -> (any PendingRequest)? {
         var options = options
         options.context.beginsTransaction = true
-        // BEGIN finds out whether the exactly-once session of the connection has ended. It leaves no receipt.
+        // BEGIN names the exactly-once session too, so that the transaction fails now instead of at its COMMIT if the
+        // leader has ended that session. BEGIN leaves no receipt.
         if options.context.write != nil {
             options.context.write = self.opened.has(.namedSessions) ? self.makeWrite() : nil
         }
@@ -114,7 +115,9 @@ extension DqliteConnection {
         } catch {
             // The node may have run BEGIN even though it was stopped, or no response arrived.
             if error.wasStoppedOnNode || (error.server == nil && error.outcome != .notCommitted) {
-                // If the program's own transaction ended unnoticed, its next statements would be committed alone.
+                // Undo that BEGIN. If the program may have a transaction open that it began with its own SQL, close the
+                // connection instead. A ROLLBACK would end that transaction unnoticed, and the program's next
+                // statements would be committed one by one.
                 let isOwn: Bool = self.manualTransaction.withLock { !$0.mayBeOpen }
                 if isOwn { await self.rollBack(file: file, line: line) } else { await self.close() }
             }
@@ -140,7 +143,8 @@ extension DqliteConnection {
     }
 
     /// Throws the error of ROLLBACK if the closure may have read rows that are not committed, so that nothing that
-    /// depends on them reaches its caller (rule 6).
+    /// depends on them reaches its caller (rule 6). With shared commits, a statement can show the changes of an earlier
+    /// transaction that is still being replicated. Only the response to COMMIT or ROLLBACK confirms them.
     private static func requireConfirmation(of state: TransactionState, by failure: DqliteError?) throws(DqliteError) {
         guard state.sharesCommits, let failure, failure.server?.extendedResultCode != FailureCode.error else { return }
         throw failure.with(outcome: state.isInDoubt ? .unknown : .notCommitted).within(state)

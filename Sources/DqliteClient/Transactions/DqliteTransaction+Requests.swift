@@ -68,6 +68,9 @@ extension DqliteTransaction {
             try await body(self)
         }
         self.state.finish()
+        // The closure may have left a result unread, whose statement can still fail and end the transaction. A request
+        // that runs alone gets its permit only after all results have arrived, so taking one waits for them before
+        // COMMIT is sent.
         guard case .success = end else { return end }
         do throws(DqliteError) {
             if Task.isCancelled { throw DqliteError(.cancelled) }
@@ -142,7 +145,9 @@ extension DqliteTransaction {
         do throws(DqliteError) {
             _ = try await self.run(query, as: [.boundary, .cleanup], .defaults) { requester async throws(DqliteError) in
                 try self.state.check()
-                // RELEASE would end the savepoints of other tasks too, so a shared one lasts until COMMIT.
+                // RELEASE also ends all savepoints that were opened later, and ROLLBACK TO also undoes the writes of
+                // other tasks. If other tasks have worked within this savepoint, it therefore stays open until COMMIT.
+                // If it has to be undone, the only safe way is to roll back the whole transaction.
                 if self.state.scheduler.change({ $0.isAlone(id) }) {
                     _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
                 } else if undoing {

@@ -3,9 +3,9 @@ import NIOCore
 /// Decides when the tasks of a transaction may send their requests (rule 70).
 ///
 /// A *scope* is a nested `write` or `read`. Its savepoint or its `query_only` applies to the whole session, so the
-/// requests of other tasks wait for its end. If the scope sends nothing meanwhile, or does not end, it may be waiting
-/// for one of these tasks. They then run within it. Once they have written there, or have read its changes, it can no
-/// longer be undone alone.
+/// requests of other tasks wait for its end. But the scope may itself be waiting for one of these tasks, which would be
+/// a deadlock. If it sends nothing for a while, or does not end, it therefore becomes *shared*, and the other tasks run
+/// within it. Once they have written there, or have read its changes, it can no longer be undone alone.
 struct TransactionQueue {
     typealias ScopeID = UInt64
 
@@ -21,7 +21,8 @@ struct TransactionQueue {
         let request: Request
         let completion: Completion<Void>
         let arrival: NIODeadline
-        /// How long the queue may stand still. While it moves, any number of requests get their permits.
+        /// How long the request waits while no other request ends. As long as requests keep ending, it can wait behind
+        /// any number of them.
         let timeout: TimeAmount
         /// Whether the timeout is the statement's own, which also runs while the queue moves.
         let limitsWholeWait: Bool
@@ -127,8 +128,8 @@ struct TransactionQueue {
         return innermost?.id == id && innermost?.hasDependents == false
     }
 
-    /// Records that the closure of a scope has failed. The tasks that it has left behind now count as other tasks,
-    /// because their writes would succeed after its error.
+    /// Records that the closure of a scope has failed. Tasks that it has started may still have writes waiting. These
+    /// would succeed within the savepoint, and then be undone with it, so the scope can no longer be undone alone.
     mutating func disown(_ id: ScopeID) {
         guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
         let awaitsWrite: Bool = self.scopes[index].waiting.contains { !$0.request.onlyReads && !$0.completion.isOver }
@@ -164,7 +165,7 @@ struct TransactionQueue {
                 for index in self.scopes.indices.dropFirst(home + 1) {
                     let since: NIODeadline = self.scopes[index].blocksSince ?? now
                     let isIdle: Bool = sharing <= now && self.running == 0
-                    // A scope can also wait by asking for a row again and again.
+                    // A scope that polls for a row that another task will write is never idle, but is waiting too.
                     let isEndless: Bool = max(since, waiter.arrival) + waiter.timeout <= now
                     self.scopes[index].blocksSince = since
                     if isIdle || isEndless { self.scopes[index].isShared = true }

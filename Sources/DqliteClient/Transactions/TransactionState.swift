@@ -123,7 +123,8 @@ final class TransactionState: Sendable {
         let isStopped: Bool = (error.code == .cancelled || error.code == .deadlineExceeded) && !query.onlyReads
         self.state.withLock { state in
             if isStopped, error.server != nil || error.outcome != .notCommitted { state.stoppedWrite = error }
-            // A deferred transaction stays open if it finds the database locked.
+            // Record an error after which the closure could run again as the loss of the transaction. SQLITE_BUSY is no
+            // loss, because a deferred transaction stays open if it finds the database locked.
             if explained.reaction(of: .transaction) != .fail, !error.isBusy { state.loss = state.loss ?? explained }
         }
         return explained
@@ -139,8 +140,9 @@ final class TransactionState: Sendable {
         return error
     }
 
-    /// Returns an error as one of this transaction. If the transaction has caused its own rollback, the result says so.
-    /// Such an error is not temporary, because the next run would do the same.
+    /// Marks an error as belonging to this transaction. If the node has rolled the transaction back because one of its
+    /// own writes timed out or was canceled, returns an error that says so. That error is not temporary, because the
+    /// next run would do the same.
     func explained(_ error: DqliteError) -> DqliteError {
         guard error.server?.extendedResultCode == FailureCode.abortRollback,
             let cause = self.state.withLock({ $0.stoppedWrite })

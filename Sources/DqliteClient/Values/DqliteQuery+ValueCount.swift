@@ -4,10 +4,11 @@ extension DqliteQuery {
     /// Throws if the node would bind NULL to a placeholder without a value, or would ignore a value (rule 81).
     func checkValueCount() throws(DqliteError) {
         let (needed, given): (Int, Int) = (SQLText.valueCount(of: self.sql), self.bindings.count)
-        // A problem of the bindings has a more exact error.
+        // If a value could not be encoded, the count is wrong too, but that problem has a more exact error.
         guard needed != given, self.bindings.problem == nil else { return }
         if !SQLText.hasSeveralStatements(self.sql) {
-            // The node rejects too many values for one statement, and EXPLAIN does not run its statement.
+            // Leave too many values for a single statement to the node, which rejects them. EXPLAIN needs no values,
+            // because it does not run its statement.
             if given > needed || SQLText.withBytes(of: self.sql, { SQLText.begins($0, with: "EXPLAIN") }) { return }
         }
         throw DqliteError(

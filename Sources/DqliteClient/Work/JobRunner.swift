@@ -13,9 +13,11 @@ package struct JobRunner<Job>: Sendable {
         case query, decoding, closure, unchanged
     }
 
-    /// The time for which a result without changes serves further jobs. Its rows may depend on the clock.
+    /// How long jobs are taken from one result of the query if no commit changes it. The query then runs again, because
+    /// a condition such as `due <= unixepoch()` can select other rows without any commit.
     private static var lifeOfResult: TimeAmount { .seconds(1) }
-    /// The step of the coarsest clock of SQL. A row that is due at its commit can take this long to appear.
+    /// The resolution of SQL's coarsest clock, as in `unixepoch()`. A row that is due when it is committed can still
+    /// look as if it were in the future, for up to this long.
     private static var clockStep: TimeAmount { .seconds(1) }
 
     let client: DqliteClient
@@ -60,6 +62,8 @@ package struct JobRunner<Job>: Sendable {
                 limit.store(schedule.limit, ordering: .relaxed)
                 let result: Rows = try await observer.current(afterChangeOr: deadline)
                 backoff = .ofJobs
+                // After each result that a commit has caused, read the rows once more when SQL's clock has advanced.
+                // Otherwise, a row that the query misses only because of that clock would wait for the whole interval.
                 if deadline >= secondLook { secondLook = .distantFuture }
                 if !observer.wasRefreshed { secondLook = self.client.now + Self.clockStep }
                 let unchanged: Int = schedule.update(result.rows, limit: schedule.limit, at: self.client.now)
@@ -113,7 +117,8 @@ package struct JobRunner<Job>: Sendable {
         } catch {
             try Task.checkCancellation()
             self.report(.closure, error, in: target.client.configuration.database)
-            // The other jobs would also have their effects, and then fail to record that.
+            // The disk is full, so pause all jobs. Each of them would otherwise have its side effects, such as sending
+            // an email, and then fail to record that it is done.
             if (error as? DqliteError)?.reaction(of: .work) == .waitForSpace {
                 await self.client.board.eventLoop.wait(for: WorkerRun.pauseWithoutSpace)
             }

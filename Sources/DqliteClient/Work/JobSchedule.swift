@@ -2,10 +2,13 @@ import NIOCore
 
 /// Decides which row of a result runs next, and remembers the rows that have failed.
 ///
-/// A row is recognized by its first column, because a job may change others before it fails. Rows with equal ones are
-/// taken in order. If two rows are confused, one runs earlier or later, but none is lost.
+/// The query returns the most urgent rows, up to a limit. A row whose job has failed stays in the result while it waits
+/// for its retry, so the limit grows until the query reads past such rows.
+///
+/// A row is recognized by its first column, because a job may change others before it fails. Rows with equal first
+/// columns are taken in order. If two rows are confused, one runs earlier or later, but none is lost.
 struct JobSchedule {
-    /// The commits during a job that has returned without an error.
+    /// The effect of the commits that happened during a job that has returned without an error.
     enum Effect {
         /// No commit has changed the pages that the query reads.
         case nothing
@@ -52,7 +55,7 @@ struct JobSchedule {
     private var lastLimit = 1
     /// The number of rows that fit into ``maximumSize``, if they are as large as those of the last result.
     private var capacity: Int = Self.guaranteedRows
-    /// The number of entries that are in the way.
+    /// The number of entries whose rows the query has to read past; see ``Entry/isInTheWay``.
     private var obstacles = 0
     /// The position of the first new row, or the number of rows if none is new.
     private var firstNew = 0
@@ -61,14 +64,16 @@ struct JobSchedule {
     private var nextSearch: NIODeadline = .distantPast
     /// The number of consecutive jobs whose rows were due again after they had made progress.
     private var streak = 0
-    /// Until this time, new rows go first. Slow retries thus take at most half of the time from them.
+    /// Until this time, new rows go before retries. Each retry sets it as far ahead as it took, so that slow retries
+    /// use at most half of the time while new rows are waiting.
     private var endOfYield: NIODeadline = .distantPast
     /// Whether the last job was a retry. However short it was, a new row goes next.
     private var hasRetried = false
     /// Whether a job has returned since the last result, so that only the next result can tell what became of its row.
     private(set) var hasFinishedRows = false
 
-    /// The number of rows to read next. It doubles while rows fail, so reading past them costs only their number.
+    /// The number of rows to read next. It doubles while rows fail, so that the cost of reading past the failed rows is
+    /// proportional to their number.
     var limit: Int { min(2 * self.obstacles + 1, self.capacity) }
     /// Whether the result has no new row, but one with a higher limit may have one.
     var needsMoreRows: Bool { self.isExhausted && self.rows.count >= self.lastLimit && self.limit > self.rows.count }
@@ -97,12 +102,14 @@ struct JobSchedule {
             guard let (effect, digest) = self.entries[position].finished else { continue }
             self.entries[position].finished = nil
             let isSame: Bool = Self.digest(of: result[position]) == digest
-            // A job can also have its row changed by another program, or by a task that it has not started.
+            // The job has succeeded if its own commit has changed the query's pages. It may also have asked another
+            // program or task to change its row, so other values in the row count too.
             if effect == .progress || effect == .changesOfOthers && !isSame {
                 // A row that keeps changing, but stays due, must let the others run.
                 self.streak += 1
                 self.entries[position].retry = self.streak >= Self.longestStreak ? Retry(due: now) : nil
-                // The job may only record its attempts. The pause does not grow, because it may also be catching up.
+                // If the row keeps its values, the job's commits may only be a record of its attempts, so pause the
+                // row. The pause does not grow, because the job may also be working through a backlog.
                 self.entries[position].repeats = isSame ? self.entries[position].repeats + 1 : 0
                 if self.entries[position].repeats >= Self.longestStreak {
                     self.entries[position].retry = Retry(due: now + Self.retryDelay)

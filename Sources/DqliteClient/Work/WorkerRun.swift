@@ -17,7 +17,8 @@ package final class WorkerRun: Sendable {
 
     private struct State {
         var phase = Phase.running
-        /// The loops that are handling a result, with their tasks if a DELETE may stop them.
+        /// The `for await` loops over live queries that are handling a result. The value is the loop's task if a DELETE
+        /// in that task may stop the loop; see ``stopIfRowIsDone(by:_:_:)``.
         var loops: [ObjectIdentifier: Int?] = [:]
         /// Whether the run belongs to a ``JobRunner``, so that only jobs count as loops.
         var hasJobs = false
@@ -30,7 +31,8 @@ package final class WorkerRun: Sendable {
     private static let writeTimeout = Duration.seconds(600)
     /// The pause before the closure runs again after a write has found no space. Each run may repeat a side effect.
     static let pauseWithoutSpace = Duration.seconds(60)
-    /// The same after the leader has lacked a definition.
+    /// The pause before the closure runs again after the leader has lacked a function, collation, or module of the
+    /// application.
     private static let pauseWithoutDefinition = Duration.seconds(5)
 
     private let client: DqliteClient
@@ -121,7 +123,8 @@ package final class WorkerRun: Sendable {
         self.client.logger.warning("Canceling the work on the leader, because it has not finished in time")
     }
 
-    /// Ends the protection of writes, except for running jobs. Cancel the task of ``perform(_:)`` first.
+    /// Ends the run, so that its writes can be canceled again; see ``protect(_:)``. Jobs that are still running keep
+    /// belonging to the run. Cancel the task of ``perform(_:)`` first.
     package func end() {
         let deferred = self.change { state in
             state.phase = .over
@@ -151,7 +154,8 @@ package final class WorkerRun: Sendable {
         if !isDeferred { action() }
     }
 
-    /// Keeps a task that could stop from beginning more work. An error would cancel tasks that are still busy.
+    /// Suspends a task that has reached a point where it can stop, so that it begins no more work. Throwing an error
+    /// instead would cancel its sibling tasks, which may be in the middle of a row.
     private func waitForCancellation() async {
         let end = Completion<Void>()
         self.afterFinishing { end.complete(.success(())) }
@@ -183,8 +187,8 @@ package final class WorkerRun: Sendable {
 
     // MARK: For writes
 
-    /// Returns the options with a timeout that outlasts a lock. The closure would otherwise repeat what it has done
-    /// before the write.
+    /// Returns the options with a timeout that is longer than another transaction can hold the write lock. After a
+    /// timeout, the closure would run again, and repeat the side effects that it had before the write.
     func patient(_ options: DqliteCallOptions) -> DqliteCallOptions {
         var options = options
         options.timeout = options.timeout ?? max(Self.writeTimeout, self.client.configuration.callTimeout)
@@ -192,8 +196,9 @@ package final class WorkerRun: Sendable {
         return options
     }
 
-    /// Throws if a write would go to another leader. The work there may have finished the same row, and a new row may
-    /// have its ID. This run is about to be canceled then, unless the client has yet to notice that its node leads.
+    /// Throws if a write would go to another leader than this run's node. The work on that leader may have finished the
+    /// same row, and a new row may have its ID, so a late DELETE would remove the wrong row. This run is about to be
+    /// canceled then, unless the client has yet to notice that its node leads.
     func checkIsOwn(_ leader: MemberConnection) throws(DqliteError) {
         let own = self.leader()
         guard own != leader.address else { return }
@@ -201,7 +206,8 @@ package final class WorkerRun: Sendable {
         guard self.hasEnded.load(ordering: .acquiring) else {
             throw DqliteError(.notLeader, reason: reason, leaderHint: own)
         }
-        // No cancellation will end the retries of this task, and its job would hold up the next run.
+        // The run has ended, so no cancellation will stop this task from retrying. A job must get an error that ends
+        // its retries, because it would hold up the next run.
         if RunningJob.current != nil { throw DqliteError(.cancelled, reason: reason) }
     }
 

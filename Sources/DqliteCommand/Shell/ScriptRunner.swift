@@ -8,7 +8,7 @@ actor ScriptRunner {
     private static let options = ShellSession.options
     /// The most files that `.read` can have open.
     private static let maximumDepth = 16
-    /// Fewer statements are not worth a batch.
+    /// The smallest number of statements that is worth sending in one request.
     private static let minimumBatch = 8
 
     private let connection: DqliteConnection
@@ -70,13 +70,13 @@ actor ScriptRunner {
         self.splitter.append(bytes)
         while !self.hasQuit, let statement = try await self.nextStatement() { try await self.run(statement) }
         if isLast, !self.hasQuit, let statement = try self.splitter.finish() { try await self.run(statement) }
-        // More input may take long to arrive.
+        // Do not keep statements for a larger batch, because more input may take long to arrive.
         try await self.sendBatch()
     }
 
     private func nextStatement() async throws(ScriptFailure) -> ScriptStatement? {
         do throws(ScriptFailure) { return try self.splitter.next() } catch {
-            // The user of the shell can still commit the statements before the error.
+            // Run the statements before the error, because the user of the shell can still commit them.
             try await self.sendBatch()
             throw error
         }
@@ -144,7 +144,7 @@ actor ScriptRunner {
         self.last = statement
         if statement.isCommand { return try await self.runCommand(statement) }
         guard try self.admit(statement) else { return }
-        // Outside of a transaction, each statement is a commit of its own.
+        // Collect statements only inside a transaction. Outside one, each statement must be a commit of its own.
         if self.isInTransaction, !self.formatter.showsTime, self.batch.add(statement) {
             if self.batch.isFull { try await self.sendBatch() }
         } else {
@@ -183,14 +183,17 @@ actor ScriptRunner {
         if self.transaction.committedLine != nil, TransactionSplitter.rollsBack(statement) {
             throw ScriptFailure("cannot roll back all of a transaction that was split", at: statement.location)
         }
-        // SQLite takes the word for the alias of a table or column, if the statement is complete without it.
+        // If the semicolon before BEGIN is missing, SQLite can take that word for the alias of a table or column, and
+        // the following statements would run without a transaction. That is the case if the text before the word
+        // compiles.
         if let text = TransactionSplitter.textBeforeBegin(in: statement),
             (try? await self.connection.withPreparedStatement(text) { _ in }) != nil
         {
             throw ScriptFailure("a semicolon is missing before BEGIN", at: statement.location)
         }
         let checks = ["integrity_check", "quick_check", "foreign_key_check"]
-        // An open transaction may be about to create the database.
+        // A check of a missing database would report no problem. Allow it in an open transaction, which may be about to
+        // create the database.
         if statement.keyword == "PRAGMA", !self.isInTransaction,
             SQLText.words(of: statement.text).contains(where: checks.contains), await !self.databaseExists()
         {
