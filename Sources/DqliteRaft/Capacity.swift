@@ -1,7 +1,7 @@
 /// The ability of a follower to store and apply entries (rules 21 and 51). Older nodes report nothing.
 package struct Capacity: Hashable, Sendable {
-    /// Whether the node cannot apply its next committed entry. It would serve no clients as the leader. A node
-    /// that is behind reports the same.
+    /// Whether the node cannot apply its next committed entry, or has many left to apply. In both cases, it would keep
+    /// clients waiting if it became the leader.
     package var cannotApply = false
     /// The size of the commands for which the log has allocated space, in bytes, or `nil` if it is not known.
     package var log: Int?
@@ -9,8 +9,9 @@ package struct Capacity: Hashable, Sendable {
     package var logIsFull = false
     /// The number of bytes by which the database files can grow, or `nil` if it is not known.
     package var files: Int?
-    /// Whether the node reserves the growth when it stores an entry. `files` then lacks that of all acknowledged
-    /// entries, and includes the space that the log can free.
+    /// Whether the node reserves disk space for the growth of its database files when it stores an entry, which older
+    /// nodes do not. If so, `files` already excludes the growth by all acknowledged entries, and includes the space
+    /// that the log can free.
     package var reservesGrowth = false
 
     /// Whether the log has no space for another entry.

@@ -1,5 +1,6 @@
-/// The information in a message about the data of its sender and of other members (rules 46 and 47).
-/// Older nodes send no report, and ignore those of other nodes.
+/// The part of a Raft message that describes stored data: whether that of the sender is damaged or has lost entries,
+/// and what the sender knows about that of other members (rules 46 and 47). Older nodes send no report, and ignore
+/// those of other nodes.
 package struct DataReport: Hashable, Sendable {
     /// A leader's decision about a follower whose databases are damaged.
     package enum Repair: Hashable, Sendable {
@@ -16,11 +17,14 @@ package struct DataReport: Hashable, Sendable {
     /// Whether the sender knows that its data directory has lost entries or votes.
     package var isRestored = false
     package var repair = Repair.unsupported
-    /// The latest states in which the sender knows the members' directories to have been.
+    /// The newest term and committed index that the sender has seen in each member's data directory. A receiver that is
+    /// behind its own sighting has lost data.
     package var sightings: [Sighting] = []
-    /// Only responses to the leader contain this.
+    /// The sender's free space, and whether it can apply entries. Only a follower's responses to the leader contain
+    /// this.
     package var capacity = Capacity()
-    /// Whether the leader asks a full follower to store its waiting entries anyway (rule 21).
+    /// Whether the leader asks this follower to store entries although it cannot reserve disk space for their pages.
+    /// The leader does so if they hold up a deletion that would free space, or the first entry of its term (rule 21).
     package var urges = false
 
     package init() {}

@@ -28,6 +28,10 @@ extension Raft {
                 $0.capacity.log ?? .max < needed || !$0.capacity.hasSpace(total, for: demand)
             })
         else { return .now }
+        // Some member is short of space, so sort the responding voters into three kinds. A voter is *ready* if it has
+        // space for this command on top of all uncommitted entries. It is *full* if it lacks space even for this
+        // command alone. Otherwise, it is *hopeful*: it may have space once it has stored the earlier entries and
+        // reported again. The leader counts as ready, because it checks its own space separately.
         let voters = self.configuration.voters
         var (ready, hopeful, full) = (voters.contains(self.id) ? 1 : 0, 0, [NodeID]())
         for peer in self.respondingVoters {
@@ -44,6 +48,7 @@ extension Raft {
         }
         if Quorum.isMajority(ready, of: voters.count) { return .now }
         if Quorum.isMajority(ready + hopeful, of: voters.count) { return .later(full: full) }
+        // If no voter is full, a majority is missing only because voters do not respond. That is no lack of space.
         return full.isEmpty ? .now : .never(full: full)
     }
 

@@ -3,7 +3,7 @@
 /// The log of such a node may contain the only other copy of a committed entry. The node therefore keeps storing
 /// entries and voting until a healthy leader has committed the removal of its vote.
 extension Raft {
-    /// The number of election timeouts that a damaged voter leaves to healthy ones.
+    /// The number of election timeouts for which a damaged voter does not campaign, so that a healthy one can win.
     static let electionsLeftToOthers = 3
 
     /// Records that the databases of this node are damaged. This lasts until the node restarts.
@@ -44,7 +44,8 @@ extension Raft {
         case .proceed: self.mayReplaceData = true
         case .wait: break
         case .unsupported:
-            // An older leader returns a vote that it has removed as soon as the member has caught up.
+            // A leader of an older release sends no decision, so the follower decides from the committed configuration.
+            // It must not be awaiting a vote, because such a leader makes it a voter again as soon as it has caught up.
             guard self.isCommittedNonVoter, self.configuration[self.id]?.awaitsVote == false else { return }
             self.mayReplaceData = true
         }

@@ -14,6 +14,10 @@ extension Raft {
     {
         guard let leadership = self.leadership else { return false }
         let peer = leadership.peers[position]
+        // There are three signs that the member no longer has what it once acknowledged: it responds from another
+        // directory, it reports in a new heartbeat round that it was restored, or its response shows that it lacks
+        // acknowledged entries. For a voter, `lostInRound` then makes the leader ignore its responses until
+        // `maintainVotes` has removed its vote. Other members only start again with unknown progress.
         let admitsLoss = result.report.isRestored && server.role == .voter && result.round > peer.roundAcknowledged
         let hasForgotten = admitsLoss || (result.directory == peer.directory && peer.hasForgotten(result))
         guard hasForgotten || result.directory != peer.directory else { return peer.lostInRound == nil }
@@ -71,7 +75,8 @@ extension Raft {
                     return
                 }
             #endif
-            // The member gives up its log next, so only a minority may be in repair. Two seats have no such minority.
+            // The member gives up its log next, so the voters that remain must be a majority of the seats. With
+            // only two seats, that would forbid every repair, so the other member then commits alone.
             guard changed.seats <= 2 || Quorum.isMajority(changed.voters.count, of: changed.seats) else { return }
             // The member still helps to commit entries, so wait until the others can do this as quickly without it.
             guard self.areReachable(changed.voters, since: round, where: self.keepsUp) else { continue }
@@ -80,7 +85,8 @@ extension Raft {
         }
     }
 
-    /// Binds an unbound voter to the directory from which it responds. Returns `false` if there is no such voter.
+    /// Records in the configuration from which data directory a voter responds, if the configuration names none yet, as
+    /// after `dqlite recover`. Returns `false` if there is no such voter.
     private mutating func bindVoter() -> Bool {
         for (position, server) in self.configuration.servers.enumerated()
         where server.directory == .unbound {

@@ -9,7 +9,8 @@ struct Suspicion: Sendable {
 /// Elections that do not wait for the election timeout (rule 64).
 ///
 /// A refused connection proves nothing, because the leader may still serve reads from its lease. It only lets a
-/// follower act as soon as its promise has ended.
+/// follower act as soon as its *promise* has ended: the time for which it has told the leader that it will vote for no
+/// other node, and on which the lease relies.
 extension Raft {
     /// The time at which ``campaignIfDue()`` has something to do.
     package var nextCampaign: MonotonicInstant? { self.suspicion?.campaign }
@@ -25,20 +26,21 @@ extension Raft {
     /// - Returns: `true` if this node has just begun to suspect its leader.
     package mutating func cannotReach(_ node: NodeID) -> Bool {
         guard node == self.leader, self.role == .follower, self.suspicion == nil else { return false }
-        // The voters take turns, so that they rarely split their votes.
+        // The voters campaign one after another, in the order of their IDs, so that they rarely split their votes.
         let step = self.settings.tickInterval / 4
         let rank = self.configuration.voters.count { $0 != node && $0 < self.id }
         var start = max(self.now, self.promise.end, self.promisedUntil)
         #if PlantedDefects
             if self.defects.contains(.suspicionEndsPromise) { start = self.now }
         #endif
-        // The promises of the other voters can end a heartbeat later.
+        // A node with many unapplied entries lets the others go first. Their promises can end a heartbeat later than
+        // its own, so it waits that long.
         if self.isBehind { start = start + self.settings.tickInterval * self.settings.heartbeatTicks }
         self.suspicion = Suspicion(campaign: self.cannotServe ? nil : start + step * rank, pause: step * 2)
         return true
     }
 
-    /// Begins a pre-vote if this node suspects its leader, and it is its turn.
+    /// Begins a pre-vote if this node suspects its leader, and the time of its campaign has come.
     ///
     /// The others reject it while their own promises last, so it is repeated, with pauses up to the election timeout.
     package mutating func campaignIfDue() {

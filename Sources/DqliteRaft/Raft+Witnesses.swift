@@ -1,7 +1,8 @@
 /// Directories that were restored from an old copy, or have lost their newest entries (rule 47).
 ///
-/// Such a node looks like a slow one, so only a witness can expose it. Each message therefore contains the latest known
-/// states of all directories. The receiver compares its own state with them. A witness could not do this comparison
+/// Such a node looks like a slow one, so only a *witness* can expose it: another node that has seen it with a later
+/// term or a later committed entry. Each message therefore contains the latest known states of all directories, which
+/// are called *sightings*. The receiver compares its own state with them. A witness could not do this comparison
 /// itself, because a delayed message also shows an old state.
 extension Raft {
     /// Whether another node has seen the directory of this one in a later state, and this node has not caught up yet.
@@ -35,6 +36,9 @@ extension Raft {
                 continue
             }
             guard sighting.directory == self.directory, !self.hasReached(sighting) else { continue }
+            // This directory once had a later term or more committed entries, so the node may have forgotten votes and
+            // acknowledgments. If it voted now, it could elect a second leader for a term, or one that lacks a
+            // committed entry. It therefore stays a follower without a vote until `endRestoration`.
             self.lostState = self.lostState?.merged(with: sighting) ?? sighting
             self.held.removeAll()
             if self.role != .follower { self.becomeFollower(term: self.term, leader: nil) }
@@ -45,15 +49,15 @@ extension Raft {
         self.term >= sighting.term && self.log.lastIndex >= sighting.index
     }
 
-    /// Lets a restored node vote again if it has caught up, and the leader has removed its old vote. An older leader
-    /// may never do the latter.
+    /// Lets a restored node vote again if it has caught up, and the leader has removed its old vote. With a leader of
+    /// an older release, catching up is enough, because that leader may never remove the vote.
     mutating func endRestoration(after request: AppendEntries) {
         guard let lost = self.lostState, self.hasReached(lost), self.commitIndex >= request.leaderCommit,
             self.log.term(at: self.commitIndex) == self.term,
             self.isCommittedNonVoter || request.report.repair == .unsupported
         else { return }
         self.lostState = nil
-        // The node may have forgotten a vote in this term.
+        // The node may have forgotten a vote in this term. Record one for the leader, so that it cannot vote twice.
         if self.hardState.vote == nil { self.hardState.vote = self.leader }
     }
 

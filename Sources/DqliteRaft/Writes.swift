@@ -19,7 +19,8 @@ struct Applying: Sendable {
     var delivered: LogIndex
     /// The index of the last applied entry.
     var applied: LogIndex
-    /// The batches that are not fully applied, with the last index and the size in bytes of each.
+    /// The ranges of entries that were delivered together and are not fully applied, with the last index and the size
+    /// in bytes of each.
     private var batches: [(last: LogIndex, size: Int)] = []
     private(set) var size = 0
 

@@ -6,7 +6,8 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// Tells probes, metrics, and `dqlite status` why a node has no member (rule 79).
+/// Tells probes, metrics, and `dqlite status` why a node has no running ``Member``, for example while it waits for a
+/// repair or for disk space (rule 79).
 final class Outage: Sendable {
     private let configuration: DqliteNodeConfiguration
     private let security: NodeSecurity?
@@ -58,7 +59,7 @@ final class Outage: Sendable {
         let (configuration, metrics) = (self.configuration, NodeMetrics())
         let connections = Connections(limits: configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: configuration, logger: self.logger, connections: connections)
-        // The next member reports an address that cannot be used.
+        // Ignore a failure to listen. The next ``Member`` binds the same address, and reports that error.
         guard let socket = try? await listener.bind(to: address) else { return try await wait() }
         let node = NodeState(
             id: id ?? 0, address: configuration.ownAddress, failureDomain: configuration.failureDomain,

@@ -40,8 +40,8 @@ struct BackupTimer: Sendable {
         defer { self.lastLook = now }
         guard let backup, backup.number >= self.nextNumber else { return }
         var age = Duration.seconds(systemTime - backup.time)
-        // Another node has made the backup since the last look. If this node believed a wrong clock, two nodes would
-        // take turns making backups until they had replaced all older ones.
+        // Another node has made the backup since this node last looked, so it cannot be older than that. If this node
+        // believed a wrong clock, two nodes would alternate in making backups until they had replaced all older ones.
         if let lastLook = self.lastLook { age = max(.zero, min(age, now - lastLook)) }
         self.newest = (backup.number, now - max(.zero, age), .zero - age <= Self.clockTolerance)
         self.retry = nil

@@ -41,7 +41,9 @@ struct Forming: Sendable {
             case .join:
                 let role = founders.role(of: self.member.address)
                 let addresses = responses.filter { $0.value.cluster != nil }.map(\.key).sorted()
-                // A member is ready while the others are down. No leader would ever contact a removed node.
+                // Joining needs a leader. If this node is already a member and no other member responds, skip it, so
+                // that the node becomes ready while the others are down. A removed node must ask to join, because no
+                // leader would ever contact it.
                 if try await self.joining.isNeeded, !addresses.isEmpty || !self.member.isMember {
                     try await self.joining.enter(as: role) { [founders] in
                         // Those that have reported the cluster may fail before this node has joined it.
@@ -87,7 +89,8 @@ struct Forming: Sendable {
         }
         guard let own else { return responses }
         return responses.filter { address, node in
-            // A recovered cluster has replaced this one, whose majority must not serve beside it.
+            // Do not ignore a cluster that `dqlite recover` has made from this node's own. It has replaced this one, so
+            // this node has to stop, or both clusters would accept writes.
             guard let cluster = node.cluster, cluster != own, !cluster.isRecovered(from: own) else { return true }
             greeter.log(PeerError.otherCluster(cluster, own: own), about: address)
             return false

@@ -83,8 +83,9 @@ struct Joining: Sendable {
         return try await self.members(knownTo: first + seeds())
     }
 
-    /// Gives a removed directory a new ID, because the cluster has forgotten the moves that tell it from its copies
-    /// (rule 83). This member then ends, and the next one joins.
+    /// Gives the data directory a new ID if the cluster has removed this node. A removal makes the cluster forget the
+    /// records by which it tells this directory from old copies of it, so a copy could vote with the old ID (rule 83).
+    /// The running ``Member`` then ends, and the node starts a new one, which joins.
     private func renewIfRemoved(_ seeds: Seeds) async throws {
         #if PlantedDefects
             if PlantedDefect.current == .keepsIDAfterRemoval { return }

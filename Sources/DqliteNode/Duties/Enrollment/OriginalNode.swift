@@ -5,7 +5,10 @@ import DqliteRaft
 import Logging
 import NIOCore
 
-/// Looks for the node from which a data directory was copied. Only that node can tell a copy from a move (rule 75).
+/// Looks for the node from which a data directory was copied (rule 75).
+///
+/// A directory that starts at a new address was either moved or copied, and looks the same in both cases. It is a copy
+/// only if the original still responds at the old address.
 struct OriginalNode: Sendable {
     let directory: DataDirectory
     let peers: PeerClient
@@ -84,7 +87,8 @@ struct OriginalNode: Sendable {
     /// Marks the directory, because a supervisor would start the copy again until its original happens to be down.
     private func giveUp(original address: String, isProven: Bool) async -> DqliteNodeError {
         var error = self.refusal(original: address)
-        // Without the secret, anybody could have echoed the greeting, and the copy cannot take a place anyway.
+        // Leave no mark unless the other node has proved that it knows the cluster's secret. Any program could have
+        // echoed the greeting, and a copy with another secret cannot take the original's place anyway.
         guard isProven else { return error }
         do {
             try await blocking { try self.directory.replace(self.directory.copyMark, with: Array(address.utf8)) }

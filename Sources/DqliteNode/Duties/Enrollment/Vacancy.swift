@@ -3,7 +3,7 @@ import DqliteRaft
 import Logging
 import NIOCore
 
-/// Finds the place of a node that joins a cluster whose members DNS names (rule 39).
+/// Decides whether a node that joins a cluster whose members come from DNS replaces a lost member (rule 39).
 ///
 /// A node that has lost its data usually gets its former ID from the name of its machine. But the member may have had
 /// another ID, because an import has created its directory, because it ran alone at first, or because the machine had
@@ -13,7 +13,7 @@ import NIOCore
 /// next start.
 struct Vacancy {
     enum Step: Equatable {
-        /// Remove these members, which no node can be, and then join as a voter.
+        /// Remove these members, because none of the nodes that DNS names has their IDs, and then join as a voter.
         case join(removing: [MemberReport])
         /// A standby has taken the vote of an absent member, which may be this node.
         case joinAsStandby
@@ -40,7 +40,8 @@ struct Vacancy {
         guard let first = lost.first else {
             return isFull && absent.contains { $0.role == .standby } ? .joinAsStandby : .join(removing: [])
         }
-        // A cluster can grow while one of its nodes is down.
+        // While some node is missing, the absent member may be that node, so remove none. This node may still join if
+        // the cluster has too few voters, because a cluster can grow while one of its nodes is down.
         guard self.isComplete else { return isFull ? .wait(for: first.address) : .join(removing: []) }
         if let recent = lost.first(where: { $0.silence < Self.silence }) { return .wait(for: recent.address) }
         return .join(removing: lost)

@@ -14,7 +14,8 @@ extension MemberChanges {
             silent.log(report, to: self.member.logger)
             await self.replaceAbsentVoter(report)
 
-            // A node that catches up passes through old configurations, and a new address takes a moment.
+            // Warn only about a difference that lasts. A node that catches up passes through old configurations, and
+            // the cluster needs a moment to record a member's new address.
             let addresses =
                 founders?.unlistedVoters(in: self.member.driver.view.configuration, own: self.member.id) ?? []
             if addresses != unlisted.addresses { unlisted = (addresses, .now) }
@@ -30,8 +31,8 @@ extension MemberChanges {
 }
 
 extension Founders {
-    /// Returns the addresses of the voters that this list lacks. If names stand for the members, only their number is
-    /// known, so the result contains all voters or none.
+    /// Returns the addresses of the voters that this list lacks. If the list comes from DNS, only the number of members
+    /// is reliable, so the result contains all voters if there are too many, and none otherwise.
     func unlistedVoters(in configuration: Configuration, own: NodeID) -> [String] {
         let voters = configuration.servers.filter { $0.role == .voter }
         if let discovery { return voters.count > discovery.count ? voters.map(\.address) : [] }

@@ -11,7 +11,7 @@ import Synchronization
 
 /// Replaces the data of a damaged node with a fresh copy (rule 45).
 ///
-/// It outlives the member, and acts while there is none.
+/// It outlives the ``Member``, which a repair replaces, and acts while there is none.
 final class DataReplacement: Sendable {
     private let id: (configured: UInt64?, fallback: UInt64)
     private let address: String

@@ -6,10 +6,12 @@ import NIOCore
 
 /// One attempt to replace a damaged database with the copy of another member (rule 45).
 ///
-/// The copy is a snapshot of that database alone. This node's own log has the entries that complete it.
+/// The copy is a Raft snapshot of that database alone. The sender's checkpoints continue while it is sent, so the file
+/// can mix pages of several states. This node's own log has the entries that make it consistent again.
 struct DatabaseRepair: Sendable {
-    /// A received file, which has all entries up to `start`, and may have pages of those up to `intent`. If that is
-    /// before the start, the database has no entries in between.
+    /// A received file. It has the pages of all entries up to `start`, and may have some pages of those up to `intent`,
+    /// the index of the sender's last checkpoint that has begun. If `intent` is before `start`, the database has no
+    /// entries in between.
     private struct Copy {
         var start: LogIndex
         var intent: LogIndex
@@ -91,6 +93,9 @@ struct DatabaseRepair: Sendable {
     }
 
     private func replace(with receive: (FetchedFile) async throws -> Copy) async throws {
+        // The order of the steps makes a crash safe at any point. The file is received and verified beside the damaged
+        // one. Saving its checkpoint record in the log then commits the replacement, and only after that is the file
+        // moved into place. If the node crashes in between, its next start finishes the move.
         let file = try await blocking { try FetchedFile(of: self.key, in: self.data.directory) }
         let (copy, restored): (Copy, RestoredDatabase)
         do {
@@ -185,7 +190,8 @@ struct DatabaseRepair: Sendable {
         return max(check.newestEntry, min(start, copy.start))
     }
 
-    /// Applies the entries that the engine has skipped. After a few passes, the engine waits for the last one.
+    /// Applies the entries that the engine has skipped while the database was damaged. New ones keep arriving, so this
+    /// takes several passes. From the fourth on, the engine holds new entries back, so that the passes end.
     private func catchUp(_ database: RestoredDatabase, after start: LogIndex) async throws {
         var (index, passes) = (start, 0)
         defer { database.holdEntries(false) }

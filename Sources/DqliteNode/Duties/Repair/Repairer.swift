@@ -26,7 +26,9 @@ final class Repairer: Sendable {
     /// Reports a damaged database, and begins its repair, or that of the whole node if the cluster is too old.
     func found(_ problem: String, in key: DatabaseKey) {
         let damage = Damage(problem: problem, isDifference: self.repairs.majority(for: key) != nil)
-        // A snapshot with a lost database can begin before the entry that has raised the version.
+        // A cluster of an older version can only replace all data of a node. A database that a Raft snapshot has
+        // reported as lost is repaired alone anyway, because that snapshot can begin before the entry that has raised
+        // the version.
         guard self.member.driver.repairsSingleDatabases || self.data.log.status.checkpoints[key]?.isLost == true else {
             return self.member.found(damage)
         }
@@ -136,7 +138,8 @@ final class Repairer: Sendable {
             guard let successor = intact.max(by: { $0.index < $1.index }), isDue(self.member.state.current) else {
                 continue
             }
-            // A deletion may heal the others first, and an import may follow it.
+            // Keep the leadership while this node deletes a damaged database. The other voters may look intact only
+            // because they have applied the deletion first, and a transfer would interrupt an import that follows.
             guard let engine = self.data.engines.engine, !engine.isDeletingDamagedDatabase, !engine.damage.isEmpty
             else {
                 continue

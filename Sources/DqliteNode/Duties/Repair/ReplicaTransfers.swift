@@ -96,8 +96,11 @@ struct ReplicaTransfers: Sendable {
         self.member.driver.view.configuration[node] == nil || self.member.state.current.disputedDatabases.contains(key)
     }
 
-    /// Keeps a good copy until the sender has fetched it. If the sender cannot use it, keeps it only until the other
-    /// members have had their turn, because this node could otherwise never catch up.
+    /// Decides whether this node accepts a Raft snapshot whose sender has lost a database, and throws if it does not.
+    ///
+    /// Installing the snapshot would destroy this node's good replica. So it refuses until the sender has fetched that
+    /// replica. If the sender cannot use it, this node refuses only until the other members have had time to fetch it,
+    /// because it could otherwise never catch up.
     func checkLoss(of key: DatabaseKey, on sender: NodeID, oldestUsableCopy: LogIndex) throws(SnapshotError) {
         guard let engine = self.data.engines.engine else { throw SnapshotError(.cancelled, "the engine is closed") }
         guard let reach = engine.reach(ofCopy: key) else { return }

@@ -49,7 +49,8 @@ struct ReplicaWatch: Sendable {
         var isAccepted = false
     }
 
-    /// Keeps clients away until the first comparison, if a file has no digest that vouches for it.
+    /// Keeps clients away until the first comparison if the log has no digest for a database file, so that the node
+    /// cannot verify the file itself. A write would otherwise hide a difference from the other replicas.
     func awaitComparisonIfNeeded() {
         let lacksDigest = self.data.log.status.checkpoints.values.contains { $0.digest == 0 }
         self.member.driver.awaitsComparison.store(lacksDigest && self.member.driver.hasOtherVoters, ordering: .relaxed)

@@ -59,7 +59,8 @@ package final class Applier: Sendable {
         var engine: (any ApplierEngine)?
         /// Why the first item waits, or `nil` if it does not.
         var obstacle: Obstacle?
-        /// The index up to which redo must continue before clients may use the engine.
+        /// The index up to which redo, which applies the log's entries again after a start, must continue before
+        /// clients may use the engine.
         var redoEnd = LogIndex.zero
 
         /// Whether an item can be processed now.
@@ -225,6 +226,8 @@ package final class Applier: Sendable {
         switch item {
         case .own(let entry, let completion):
             completion(.success(entry.index))
+            // The completion applies the commit group's pages, which can fail for lack of space. The entry is committed
+            // anyway, so queue it again as a foreign one, which the applier's thread retries until it succeeds.
             if engine.takeUnappliedGroup() {
                 self.state.withLock { $0.items.prepend(.foreign(entry)) }
             } else {

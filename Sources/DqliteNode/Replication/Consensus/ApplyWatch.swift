@@ -2,9 +2,11 @@ import DqliteRaft
 
 /// Notices that a node does not apply its committed entries, or has many left to apply (rule 51).
 struct ApplyWatch {
-    /// How long the engine may wait before the node leaves the leadership to others, and before it reports that.
+    /// How long the engine may be stuck at one entry before the node lets other voters lead, and before it reports the
+    /// problem.
     private static let limits = (yielding: Duration.seconds(1), reporting: Duration.seconds(3))
-    /// The limit for both if the engine names no obstacle. Its disk may hang, but a large transaction also takes time.
+    /// The time after which the node does both if the engine gives no reason for the wait, such as a full disk. It is
+    /// longer, because the cause may be a hanging disk, but may also be just a large transaction.
     private static let limitWithoutObstacle = Duration.seconds(10)
     /// The age and the number of unapplied entries above which a node is behind. `dqlite status` uses the same number.
     private static let backlog: (age: Duration, count: UInt64) = (.seconds(1), 1000)
@@ -21,8 +23,12 @@ struct ApplyWatch {
     /// The time without progress. It is counted in ticks, so that a process that was paused does not blame its engine.
     private var waited = Duration.zero
 
-    /// - Parameter due: The newest entry that the engine could have applied.
+    /// - Parameters:
+    ///   - due: The newest entry that the engine could have applied.
+    ///   - obstacle: The reason why the engine cannot apply the next entry, or `nil` if it has given none.
     mutating func tick(_ interval: Duration, applied: LogIndex, due: LogIndex, obstacle: String?) {
+        // There are two checks. The node is *behind* if an entry has stayed unapplied for too many ticks, or if too
+        // many entries are unapplied, even while it makes progress. It is stuck if it applies nothing at all.
         self.commits.append(due)
         self.commits.removeAll { $0 <= applied }
         let isLate: Bool = interval * (self.commits.count - 1) >= Self.backlog.age

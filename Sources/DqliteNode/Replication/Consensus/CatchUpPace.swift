@@ -12,7 +12,8 @@ struct CatchUpPace {
     /// The factor by which to multiply the maximum size of the next entries.
     private(set) var factor = 1
     private var begun: MonotonicInstant?
-    /// In bytes per second. Without it, a member with long round trips would need as long as it had been away.
+    /// The lowest rate of catching up, in bytes per second. If the rate only had to be twice that of the writes, a
+    /// member with long round trips would need as long to catch up as it had been away.
     private let minimumRate: Double
 
     /// The longest pause. The limit ensures that a member also catches up if the disks are slow.

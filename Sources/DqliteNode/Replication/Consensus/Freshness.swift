@@ -30,8 +30,8 @@ package final class Freshness: Sendable {
         var done: Done
 
         func isReady(applied: LogIndex, freshSince: MonotonicInstant?) -> Bool {
-            // A read index that was requested later includes every entry that the client can know. The read therefore
-            // does not wait forever for an index from a forged token, or from another cluster.
+            // A read index that was requested after the read began includes every entry that its client can know.
+            // Accepting it keeps the read from waiting in vain for an index that is forged, or from another cluster.
             if let freshSince, freshSince > self.started { return true }
             guard applied >= self.index, let bound = self.bound else { return applied >= self.index }
             return freshSince.map { self.started - $0 <= bound } ?? false

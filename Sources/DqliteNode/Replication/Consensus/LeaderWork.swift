@@ -1,5 +1,5 @@
 /// The work that a server does only while its node leads. A planned change of the leader waits until this work has
-/// stopped, so that it does not run on two copies (rule 56).
+/// stopped, so that it does not run on two instances at once (rule 56).
 package final class LeaderWork: Sendable {
     package struct State: Equatable, Sendable {
         /// The term in which the node serves clients, or `nil` if it does not.
@@ -11,7 +11,8 @@ package final class LeaderWork: Sendable {
     }
 
     private let state = Watchers(State())
-    /// This is not part of the state, because each run watches that, and there can be a run for each database.
+    /// The number of runs that have not stopped. It is not part of ``state``, because every run watches that, and there
+    /// can be a run for each database. Each change of this number would wake them all.
     private let runs = Watchers(0)
 
     /// A new stream of the current state and later ones. It ends when the node stops.

@@ -12,7 +12,8 @@ extension RaftCore {
         var files: Int?
         /// How long the next entry has waited for the space that it needs besides the log, or `nil` if it does not.
         var entryWait: Duration?
-        /// The last entry when the next one became overdue, or zero if none is.
+        /// The last entry of the log at the time when a waiting entry became *overdue*, or zero if none is. The node
+        /// stores the entries up to this one even without disk space for their pages (rule 21).
         var overdueIndex = LogIndex.zero
         /// How long the cluster has needed this node to store that entry.
         var urgentWait = Duration.zero
@@ -31,8 +32,8 @@ extension RaftCore {
     /// How long a leader tries to free space by removing old entries before it transfers its leadership.
     private static let reclaimingTime = Duration.milliseconds(500)
 
-    /// How long an entry waits for old segments to go before the log gives up its next file, and before the node
-    /// reports that it is full.
+    /// How long an entry waits for the removal of old log segments to free space. After `spare`, the log deletes the
+    /// file that it has prepared as its next segment. After `full`, the node reports that its disk is full.
     private static let entryWaits = (spare: Duration.milliseconds(500), full: Duration.seconds(1))
     /// How long the cluster needs a waiting entry before that is overdue.
     private static let urgencyLimit = Duration.seconds(1)
@@ -131,11 +132,12 @@ extension RaftCore {
         self.watchEngine()
 
         guard self.raft.role == .leader, self.transfer == nil, now >= self.shortages.nextTransfer ?? now else { return }
-        // The other voters may have the same backlog, and need a few heartbeats to report it.
+        // A new leader that is still applying old entries serves no clients. Wait a little before handing over, because
+        // the other voters may be just as far behind, and need a few heartbeats to report that.
         let startsLate: Bool =
             self.raft.appliesEarlierTerms && self.shortages.apply.timeBehind >= self.settings.electionTimeout / 2
         if self.shortages.apply.problem != nil || startsLate, let successor = self.raft.successor() {
-            // Such an engine cannot finish its transactions first.
+            // Transfer at once. The usual transfer first waits for open transactions, which this engine cannot finish.
             try? self.raft.transferLeadership(to: successor)
         } else if let since = self.shortages.lowSince, now - since >= Self.reclaimingTime,
             let successor = self.raft.successor(withSpace: 2 * self.settings.lowSpace)
@@ -154,7 +156,10 @@ extension RaftCore {
         }
         let interval = self.settings.raft.tickInterval
         self.shortages.entryWait = self.shortages.entryWait.map { $0 + interval }
-        // An entry stays uncommitted if the leader has relied on space that another program has taken since.
+        // An entry that waits for space blocks all later ones, including a deletion that would free space. If the
+        // cluster needs this node to store it, it becomes overdue after a while, and is stored without its space. That
+        // is so if the leader asks for it, or if the entry stays uncommitted, which happens if the leader has relied on
+        // space that another program has taken since.
         let isNeeded = self.raft.isUrged || self.storage.nextIndex ?? .zero > self.raft.commitIndex
         let hasLeader =
             self.raft.role == .leader

@@ -23,12 +23,13 @@ extension RaftCore {
         self.beginTransfer(to: successor) { _ in }
     }
 
-    /// Handles a tick. A node without a leader asks for witnesses until it may vote. A voter whose vote does not count
-    /// starts no elections, so it keeps asking, and learns in this way which voters are missing.
+    /// Handles a tick. During its first election timeout, a node without a leader asks the others whether they have
+    /// seen its directory in a later state (rule 47). A voter whose vote does not count starts no elections, so it
+    /// keeps asking, and learns in this way which voters are missing.
     mutating func tickRepair(now: MonotonicInstant) {
         self.transferIfDamaged(now: now)
         self.repair.ticks += 1
-        // Only an election makes a node forget its leader.
+        // A follower keeps naming its last leader until an election begins, so check that leader's silence too.
         guard self.raft.leader == nil || self.raft.leaderSilence > self.settings.electionTimeout else { return }
         let timeout = max(1, self.settings.raft.electionTicks)
         let isExcluded = self.raft.configuration.isVoter(self.raft.id) && !self.raft.hasValidVote

@@ -13,9 +13,10 @@ extension RaftCore {
     func retention(now: MonotonicInstant) -> LogRetention {
         var retention = LogRetention(checkpoints: self.released)
         for peer in self.raft.peers {
-            // Its snapshot holds the entries that it needs.
+            // A member that needs a Raft snapshot cannot use the old entries. The transfer of the snapshot keeps those
+            // that it needs afterwards.
             if peer.needsSnapshot, !self.throttle.isCatchingUp(peer.id, now: now) { continue }
-            // It may stay full for ever, and must not fill this node's disk too.
+            // A member with a full disk may never catch up, and must not fill this node's disk too.
             if peer.isFull, self.shortages.log.exists { continue }
             if let lastContact = self.lastContact[peer.id], now - lastContact < self.settings.memberTimeout {
                 retention.holders[.follower(peer.id)] = peer.match
@@ -30,7 +31,8 @@ extension RaftCore {
         return retention
     }
 
-    /// Returns the holders that make progress. One that receives entries must catch up within the member timeout.
+    /// Returns the members and snapshot transfers that make progress, and for which the log may therefore exceed its
+    /// maximum size. A member that receives entries must catch up within the member timeout.
     private func holdersThatCatchUp(now: MonotonicInstant) -> Set<LogRetention.Holder> {
         let peers = self.raft.peers.filter { peer in
             self.lastContact[peer.id].map { now - $0 < self.settings.electionTimeout * 2 } ?? false

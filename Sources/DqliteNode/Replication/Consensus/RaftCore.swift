@@ -39,7 +39,8 @@ package struct RaftCore: Sendable {
 
         init(_ configuration: DqliteNodeConfiguration) {
             self.init(raft: configuration.raft, commitTimeout: configuration.consensus.commitTimeout)
-            // A batch never spans files, and a nearly full disk has no space for a file that is larger than usual.
+            // A single write of the log never spans files, and a nearly full disk has no space for a file that is
+            // larger than usual.
             self.maximumBatchSize = min(self.maximumBatchSize, configuration.storage.logSegmentSize / 4)
         }
 

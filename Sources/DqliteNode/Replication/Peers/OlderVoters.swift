@@ -40,7 +40,8 @@ struct OlderVoters: Sendable {
             // A node with a full disk removes its old segments.
             let removable = max(0, Int(clamping: report.logSize) - 2 * segmentSize)
             let free = min(Int(clamping: report.diskFree), .max - removable) + removable
-            // Its log prepares the next file as soon as it can, before the node has learned that the batch needs space.
+            // The voter's log prepares its next file as soon as it can, before the voter has learned that the commit
+            // group needs space.
             let spare = free < segmentSize ? free : free - segmentSize
             return report.diskSize > 0 && spare < size ? "\(report.address) has only \(spare >> 20) MiB to spare" : nil
         }

@@ -31,7 +31,7 @@ extension SnapshotMember {
     }
 }
 
-/// The threads of ``Snapshots``; see `ThreadOwner`. Those of the simulator take turns.
+/// The threads of ``Snapshots``; see `ThreadOwner`. Those of the simulator run one after another.
 package protocol SnapshotThreads: Sendable {
     var isClosed: Bool { get }
     func start(_ body: @escaping @Sendable () -> Void) -> Bool

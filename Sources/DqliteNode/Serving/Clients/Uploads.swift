@@ -60,7 +60,7 @@ final class Uploads: Sendable {
         self.threads.join {
             for (file, _, _) in self.files.withLock({ exchange(&$0, with: [:]) }).values {
                 file.interruption.request()
-                // Without a majority, the engine never learns the outcome.
+                // End the thread's wait for the outcome. Without a majority, the engine would never report one.
                 file.outcome.update { $0 = $0 ?? .failure(.leadershipLost) }
             }
         }

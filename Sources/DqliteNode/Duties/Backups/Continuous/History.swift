@@ -145,7 +145,7 @@ struct History: Sendable {
     }
 
     func round(_ id: ID) -> Round? {
-        // Before a gap, the line may have taken a wrong turn.
+        // Before a gap in the numbers, the line may have a round of another leader, so search all rounds too.
         self.round(numbered: id.number).flatMap { $0.id == id ? $0 : nil } ?? self.allRounds.first { $0.id == id }
     }
 

@@ -4,8 +4,8 @@ import NIOCore
 
 /// The state of a connection in the dqlite encoding.
 ///
-/// Requests run one after the other, and responses are sent in the same order. An Interrupt also waits for its turn to
-/// get a response, but it interrupts the running request immediately.
+/// Requests run one after the other, and responses are sent in the same order. An Interrupt gets its response in that
+/// order too, but it interrupts the running request immediately.
 struct DqliteConnectionMachine {
     struct Request {
         var frame: DqliteFrame
