@@ -76,7 +76,7 @@ struct LogScan: Sendable {
             return end
         }
         guard verified > 0 else { throw self.damage("record \(sequence) is invalid, but was synced") }
-        self.offset = self.offset + verified
+        self.offset += verified
         self.nextRecord = sequence
         return verified
     }

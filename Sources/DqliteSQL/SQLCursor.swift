@@ -43,7 +43,7 @@ package struct SQLCursor: Hashable, Sendable {
 
     /// Continues after the text has lost bytes before ``position``.
     package mutating func dropFirst(_ count: Int) {
-        self.position = self.position - count
-        self.searched = self.searched - count
+        self.position -= count
+        self.searched -= count
     }
 }

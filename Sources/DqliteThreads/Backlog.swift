@@ -80,7 +80,7 @@ package struct Backlog: Sendable {
             let timeout = max(place.timeout * 1.25, self.overload?.timeout ?? 0)
             self.overload = Overload(timeout: timeout, start: self.overload?.start ?? now, lastSign: now)
         }
-        self.grants = self.grants + 1
+        self.grants += 1
         self.lastGrant = now
         guard self.overload != nil, now >= self.nextSearch else { return false }
         self.nextSearch = now + Self.searchInterval(for: others)

@@ -54,9 +54,9 @@ struct TurnBalance {
     ///   - cost: How long the turn has waited for earlier commits and for the copy.
     ///   - neededLeader: Whether a closure has ended the turn before its time limit.
     mutating func note(savedTrips: Int, cost: TimeAmount, neededLeader: Bool, now: NIODeadline) {
-        self.turns = self.turns + 1
-        self.savedTrips = self.savedTrips + Int64(savedTrips)
-        self.cost = self.cost + cost
+        self.turns += 1
+        self.savedTrips += Int64(savedTrips)
+        self.cost += cost
         guard let roundTrip else { return }
         let loss: TimeAmount = self.cost - roundTrip * self.savedTrips
         guard self.turns >= Self.sample || loss >= LockTurn.timeLimit else { return }

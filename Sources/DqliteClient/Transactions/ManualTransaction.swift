@@ -37,8 +37,8 @@ struct ManualTransaction {
     mutating func begin(_ sql: String) -> Call? {
         let wasOpen: Bool = self.mayBeOpen
         guard wasOpen || SQLText.mayBegin(sql) else { return nil }
-        self.running = self.running + 1
-        self.begun = self.begun + 1
+        self.running += 1
+        self.begun += 1
         return Call(number: self.running == 1 ? self.begun : nil, foundNoTransaction: !wasOpen)
     }
 

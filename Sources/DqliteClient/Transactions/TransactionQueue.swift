@@ -73,7 +73,7 @@ struct TransactionQueue {
     mutating func extend() { self.running += 1 }
 
     mutating func release(now: @autoclosure () -> NIODeadline) {
-        self.running = self.running - 1
+        self.running -= 1
         self.runsAlone = false
         if self.hasWaiters { self.lastMove = now() }
     }
@@ -102,7 +102,7 @@ struct TransactionQueue {
             guard self.scopes[index].isShared, request.onlyReads || !self.scopes[index].isReadOnly else { return false }
         }
         for index in 1..<self.scopes.count { self.note(request, within: index, isOwn: !others.contains(index)) }
-        self.running = self.running + 1
+        self.running += 1
         self.runsAlone = request.runsAlone
         return true
     }

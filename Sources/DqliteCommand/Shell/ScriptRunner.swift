@@ -329,10 +329,10 @@ actor ScriptRunner {
         }
         let outer = self.splitter
         self.splitter = StatementSplitter()
-        self.depth = self.depth + 1
+        self.depth += 1
         defer {
             self.splitter = outer
-            self.depth = self.depth - 1
+            self.depth -= 1
             self.hasQuit = false
         }
         do throws(ScriptFailure) {
