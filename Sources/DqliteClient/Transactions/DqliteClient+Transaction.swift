@@ -111,7 +111,8 @@ extension DqliteClient {
             // First find the reason. An error of this transaction is one. An error of the application, or of another
             // database that the closure uses, says nothing about this transaction, and goes to the caller unchanged.
             // The exception is a transaction that was lost, as in a failover: the closure may have caught that error
-            // and thrown its own, or have failed only because it saw changes that were then rolled back.
+            // and thrown its own, or have failed only because it saw changes that were then rolled back. That
+            // exception is only for reads, and for writes that share commits and may run again.
             let own = (error as? DqliteError).flatMap { state == nil || $0.transactionID == state?.id ? $0 : nil }
             let loss = overlapsBegin || options.context.kind == .read ? state?.loss : nil
             guard var reason = own ?? loss?.with(outcome: .notCommitted) else {
