@@ -20,8 +20,8 @@ extension DqliteClient {
     /// dqlite encoding, and on a leader that is too old to report changes. If a key refers to columns that are not
     /// unique, the check skips its table, and logs a warning.
     ///
-    /// If the leader cannot use a function or a collation yet, this waits. The copy of a program that has newer ones
-    /// than the leader takes the leadership first.
+    /// If the leader cannot use a function or a collation yet, this waits. An instance that has newer ones than the
+    /// leader takes the leadership first.
     ///
     /// A database may have more migrations than the program, because a newer version of the program has added them.
     /// For a database that another tool has migrated, see ``DqliteMigrations/assumingApplied(through:)``.
