@@ -17,11 +17,13 @@ struct TurnLoadTests {
         let errors = Atomic(0)
         let lastError = Mutex("")
         let isOver = Atomic(false)
-        private let numbers = TurnCluster.Counter()
 
-        func write(to database: DqliteDatabase) async {
-            while !self.isOver.load(ordering: .relaxed) {
-                let needsLeader = self.numbers.next() % 25 == 0 && self.isMixed.load(ordering: .relaxed)
+        /// Each task counts its own closures. A shared counter would fall into step with the turns, and give all
+        /// closures that need the leader to the same instance.
+        func write(to database: DqliteDatabase, task: Int) async {
+            for number in task... {
+                if self.isOver.load(ordering: .relaxed) { return }
+                let needsLeader = number.isMultiple(of: 25) && self.isMixed.load(ordering: .relaxed)
                 do {
                     try await database.write { transaction in
                         let value: Int = try await transaction.value("SELECT n FROM hot")
@@ -60,7 +62,7 @@ struct TurnLoadTests {
             let load = Load()
             try await withThrowingDiscardingTaskGroup { group in
                 defer { load.isOver.store(true, ordering: .relaxed) }
-                for task in 0..<tasks { group.addTask { await load.write(to: turns.all[task % 3]) } }
+                for task in 0..<tasks { group.addTask { await load.write(to: turns.all[task % 3], task: task) } }
                 try await load.rate(of: sized(1, full: 2) * tasks)
                 let before = try await load.rate(of: commits)
                 try await change(load)
@@ -80,7 +82,9 @@ struct TurnLoadTests {
     }
 
     @Test func closureThatNeedsTheLeaderDoesNotSlowItsNeighbors() async throws {
-        try await self.expect(share: 0.4, tasks: 45, roundTrip: .milliseconds(30), commits: sized(180, full: 1800)) {
+        // The share is about 0.5. It varies with the seed, especially in a short run.
+        let (share, commits) = sized((0.4, 180), full: (0.45, 1800))
+        try await self.expect(share: share, tasks: 45, roundTrip: .milliseconds(30), commits: commits) {
             $0.isMixed.store(true, ordering: .relaxed)
             try await $0.rate(of: 45)
         }
