@@ -14,8 +14,8 @@ struct OverloadBenchmark {
             var successes = [0, 0, 0]
             var ended = 0
             var refused = 0
-            /// The number of other errors with each description.
-            var otherFailures: [String: Int] = [:]
+            /// The seconds of the run in which other errors have occurred, by their descriptions.
+            var otherFailures: [String: [Double]] = [:]
         }
 
         let figures = Mutex(Figures())
@@ -103,7 +103,7 @@ struct OverloadBenchmark {
                         guard counted.contains(end) else { return }
                         switch failure {
                         case let error as DqliteError where error.isOverload: figures.refused += 1
-                        case let error?: figures.otherFailures["\(error)", default: 0] += 1
+                        case let error?: figures.otherFailures["\(error)", default: []].append((end - start).inSeconds)
                         case nil:
                             figures.durations.append((end - now).inSeconds)
                             figures.successes[position] += 1
@@ -121,12 +121,13 @@ struct OverloadBenchmark {
             "\(form)", format(capacity, 0), format(factor, 1),
             format(count / (self.length * 2 / 3).inSeconds / capacity, 2),
             count > 0 ? format(median(figures.durations), 2) : "-", "\(figures.refused)",
-            "\(figures.otherFailures.values.reduce(0, +))",
+            "\(figures.otherFailures.values.joined().count)",
             figures.successes.map { format(Double($0) / count, 2) }.joined(separator: " : "),
         ]
         printLine("|", cells.joined(separator: " | "), "|")
-        for (error, count) in figures.otherFailures.sorted(by: { $0.value > $1.value }).prefix(10) {
-            printLine("    \(count) times: \(error)")
+        for (error, times) in figures.otherFailures.sorted(by: { $0.value.count > $1.value.count }).prefix(10) {
+            let period = "from \(format(times.min() ?? 0, 1)) to \(format(times.max() ?? 0, 1)) s"
+            printLine("    \(times.count) of them, \(period): \(error)")
         }
     }
 }
