@@ -329,6 +329,29 @@ import Testing
         #expect(try Self.exec(session, sql))
     }
 
+    /// The pages of an earlier large transaction are in a file, and a read of that file can hang.
+    @Test(arguments: ["SELECT n FROM t WHERE a = ?", "UPDATE t SET n = n + 1 WHERE a = ?"])
+    func rowThatIsNotInMemoryLeavesCallersThread(sql: String) throws {
+        let engine = try TestEngine { $0.memoryPages = 16 }
+        let session = try engine.session()
+        try session.exec("PRAGMA cache_size = 30")
+        try session.exec("CREATE TABLE t (a INTEGER PRIMARY KEY, n, b)")
+        try session.exec(
+            """
+            INSERT INTO t WITH s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 400) \
+            SELECT i, 2, zeroblob(3000) FROM s
+            """)
+        _ = try Self.exec(session, "BEGIN IMMEDIATE")
+        for key: Int64 in [100, 200] {
+            #expect(try !Self.exec(session, sql, [.integer(key)]))
+            for _ in 0..<2 { _ = try Self.exec(session, sql, [.integer(key)]) }
+            // The row is now in memory.
+            #expect(try Self.exec(session, sql, [.integer(key)]))
+        }
+        try session.exec("COMMIT")
+        #expect(try Self.numbers(session, "SELECT sum(n) FROM t") == [sql.hasPrefix("UPDATE") ? 808 : 800])
+    }
+
     /// EXPLAIN compiles without limits, and only a run shows that the current schema keeps a statement within them.
     @Test func selectIsExaminedOnlyAfterItHasSucceeded() throws {
         let engine = try Self.engine(Self.accounts)

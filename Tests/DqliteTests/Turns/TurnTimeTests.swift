@@ -226,6 +226,27 @@ struct TurnTimeTests {
         }
     }
 
+    /// The query never ends, so its first rows have to reach the closure while it runs.
+    @Test(.realSockets) func closureGetsFirstRowsOfRunningQuery() async throws {
+        try await TurnCluster.with(Self.schema) { turns in
+            // The first runs compile the query. After that, the thread that runs it can differ from run to run.
+            for limit in [10, 10, -1, -1, -1] {
+                let first: String? = try await turns.leader.write { transaction in
+                    try await transaction.add(1)
+                    let rows = try await transaction.values(
+                        """
+                        WITH s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT \(limit))
+                        SELECT printf('%100d', i) FROM s WHERE i <= 1000 OR i < 0
+                        """, as: String.self)
+                    for try await text in rows { return text }
+                    return nil
+                }
+                #expect(first == String(repeating: " ", count: 99) + "1")
+            }
+            #expect(try await turns.leader.numbers() == [1, 1, 1, 1, 1])
+        }
+    }
+
     @MainActor @Test func closureStaysOnItsActor() async throws {
         try await TurnCluster.with(Self.schema) { turns in
             for database in turns.all {
