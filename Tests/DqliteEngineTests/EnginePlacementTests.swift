@@ -204,6 +204,7 @@ import Testing
             "UPDATE OR REPLACE t SET a = 1 WHERE a = 1", "UPDATE t SET c = zeroblob(1) WHERE a = 1",
             "UPDATE t SET c = 1 WHERE a = 1 RETURNING c", "UPDATE t SET c = b || b || b || b || b || b WHERE a = 1",
             "SELECT * FROM t", "SELECT count(*) FROM t", "SELECT c LIKE 'x' FROM t WHERE a = 1",
+            "UPDATE t SET (c, c) = (1, 2) WHERE a = 1",
         ])
     func longStatementsInTransaction(sql: String) throws {
         let engine = try Self.engine("\(Self.tables); INSERT INTO t (b) VALUES (1)")
@@ -249,7 +250,7 @@ import Testing
             ("UPDATE t SET n = n + ?1 WHERE a = ?1", 10), ("SELECT n FROM t WHERE a = ?", 0),
             ("update or ignore main.t as x set b = 'where', n = n + ? where k = 'one';", 10),
             ("UPDATE w SET n = n + ? WHERE k = 'one'", 10), ("SELECT *, ? FROM t WHERE k = 'one' LIMIT 1", 0),
-            ("UPDATE t SET (b, n) = (b || 'x', n + :n) WHERE a = :n AND n >= 0", 10),
+            ("UPDATE t SET b = coalesce(a, 2) = 1, n = n + :n WHERE a = :n AND n >= 0", 10),
             ("UPDATE t SET n = 1 WHERE a = 100 + ?", 0), ("INSERT INTO history VALUES (?, CURRENT_TIMESTAMP)", 0),
         ])
     func statementsByKey(sql: String, sum: Int64) throws {
@@ -363,16 +364,21 @@ import Testing
         for run in 0..<2 { #expect(try Self.exec(session, sql, [.integer(1)]) == (run == 1)) }
     }
 
-    @Test func rowThatGrowsLeavesCallersThread() throws {
+    /// If a page splits, SQLite reads its neighbors, which the trial has not read.
+    @Test func textThatGrowsLeavesCallersThread() throws {
         let engine = try Self.engine(Self.accounts)
         let session = try engine.session()
+        let update = "UPDATE t SET n = n + 100, b = ? WHERE a = 1"
         _ = try Self.exec(session, "BEGIN IMMEDIATE")
-        for run in 0..<19 {
-            // The trial has the old value, of 2^run bytes, and some others.
-            let isOnCaller = try Self.exec(session, "UPDATE t SET b = b || b WHERE a = 1", changes: 1)
-            #expect(isOnCaller == (2..<16).contains(run), "run \(run)")
+        for _ in 0..<2 { _ = try Self.exec(session, update, [.text("four")]) }
+        let values: [(Value, isOnCaller: Bool)] = [
+            (.text("same"), true), (.text("longer"), false), (.text("short"), true), (.null, true),
+            (.blob([1]), false), (.integer(1 << 40), true), (.text("1"), false),
+        ]
+        for (value, isOnCaller) in values {
+            #expect(try Self.exec(session, update, [value], changes: 1) == isOnCaller, "\(value)")
         }
-        #expect(try Self.numbers(session, "SELECT length(b) FROM t WHERE a = 1") == [1 << 19])
+        #expect(try Self.numbers(session, "SELECT n FROM t WHERE a = 1") == [900])
     }
 
     @Test func trialsChangeNeitherCountsNorErrors() throws {
@@ -395,17 +401,17 @@ import Testing
         #expect(try Self.numbers(session, "SELECT count(*) FROM history") == [0])
     }
 
-    @Test func updateWithNewTriggerLeavesCallersThread() throws {
+    @Test(arguments: [("UPDATE t SET n = n + 1 WHERE a = 1", "UPDATE"), ("INSERT INTO t (n) VALUES (1)", "INSERT")])
+    func writeWithNewTriggerLeavesCallersThread(sql: String, event: String) throws {
         let engine = try Self.engine(Self.accounts)
         let session = try engine.session()
-        let update = "UPDATE t SET n = n + 1 WHERE a = 1"
         _ = try Self.exec(session, "BEGIN IMMEDIATE")
-        for run in 0..<3 { #expect(try Self.exec(session, update) == (run == 2)) }
+        for run in 0..<3 { #expect(try Self.exec(session, sql) == (run == 2)) }
         try session.exec("COMMIT")
-        try engine.session().exec("CREATE TRIGGER r AFTER UPDATE ON t BEGIN INSERT INTO history VALUES (1, 1); END")
+        try engine.session().exec("CREATE TRIGGER r AFTER \(event) ON t BEGIN INSERT INTO history VALUES (1, 1); END")
         _ = try Self.exec(session, "BEGIN IMMEDIATE")
-        for _ in 0..<4 { #expect(try !Self.exec(session, update, changes: 1)) }
-        #expect(try Self.numbers(session, "SELECT n, (SELECT count(*) FROM history) FROM t WHERE a = 1") == [7, 4])
+        for _ in 0..<4 { #expect(try !Self.exec(session, sql, changes: 1)) }
+        #expect(try Self.numbers(session, "SELECT sum(n), (SELECT count(*) FROM history) FROM t") == [7, 4])
     }
 }
 

@@ -80,8 +80,8 @@ final class Statement {
     private var hasBriefInstructions = false
     /// How a statement on the overlay uses its row, if its instructions are brief.
     private var access: Bytecode.Access?
-    /// For an UPDATE by key, a SELECT of its whole row and its new values.
-    private var rowQuery: Statement?
+    /// The ``trial`` of a brief INSERT or UPDATE.
+    private var trialOfWrite: Trial?
     /// The number of times that SQLite had recompiled the statement when its program was examined.
     private var examined: Int32 = -1
     private var examinations = 0
@@ -131,30 +131,20 @@ final class Statement {
         if connection.view == .overlay {
             self.access = isUpdate == true ? .update : self.traits.contains(.changesRows) ? .insert : .select
         }
-        self.rowQuery = nil
+        self.trialOfWrite = nil
         self.hasBriefInstructions = Bytecode.isBrief(self.sql, as: self.access, on: connection) ?? false
-        guard self.hasBriefInstructions, self.access == .update else { return }
-        if self.memory <= Connection.maximumBriefValueSize, let sql = SQLText.rowQuery(ofUpdate: self.sql),
-            Bytecode.isBrief(sql, as: .select, on: connection) == true,
-            let handle = try? Self.compile(sql, on: connection)
-        {
-            self.rowQuery = Statement(handle: handle, traits: [])
-        }
-        self.hasBriefInstructions = self.rowQuery != nil
+        guard self.hasBriefInstructions, self.access == .update || self.access == .insert else { return }
+        self.trialOfWrite =
+            self.access == .update ? Trial(ofUpdate: self, on: connection) : Trial(ofInsertOn: connection)
+        self.hasBriefInstructions = self.trialOfWrite != nil
     }
 
-    /// A SELECT that reads the same row as this brief statement on the overlay, or `nil` if it reads no row.
-    var trial: Statement? { self.access == .select ? self : self.rowQuery }
+    /// The trial of a brief statement on the overlay.
+    var trial: Trial? { self.access == .select ? Trial(ofSelect: self) : self.trialOfWrite }
 
-    /// The size of the text and the BLOBs in the current row, in bytes.
-    var rowSize: Int {
-        var size = 0
-        for column in 0..<Int(sqlite3_data_count(self.handle)) {
-            let value = self.value(column)
-            let type = sqlite3_value_type(value)
-            if type == SQLITE_TEXT || type == SQLITE_BLOB { size += Int(sqlite3_value_bytes(value)) }
-        }
-        return size
+    /// Compiles a query of the engine without the authorizer, or returns `nil` if SQLite rejects it.
+    static func ofEngine(_ sql: String, on connection: Connection) -> Statement? {
+        (try? Self.compile(sql, on: connection)).map { Statement(handle: $0, traits: []) }
     }
 
     /// Returns `true` if the result can change although the pages that the last run has read do not. PRAGMAs read the

@@ -50,35 +50,37 @@ extension StatementRunner {
             connection.definitions?.allowsBriefWrites != false, let statement = execution.run.statement,
             statement.isBrief
         else { return false }
-        // A trial reads the statement's row in advance, so it must run only if the transaction already has its
-        // snapshot. Otherwise, it would open one for a statement that may never run.
-        if statement.trial != nil, execution.context.isBatch || !connection.isWriting { return false }
+        // A trial reads the database in advance, so it must run only if the transaction already has its snapshot.
+        // Otherwise, it would open one for a statement that may never run.
+        if execution.context.isBatch || !connection.isWriting { return false }
         switch execution.kind {
         case .exec, .execSQL, .query, .querySQL: return true
         default: return false
         }
     }
 
-    /// Returns `true` if the row that the next statement selects or updates is small and in memory. This changes
-    /// nothing, and never waits for the disk.
+    /// Returns `true` if the row that the next statement selects or updates is small, in memory, and does not grow,
+    /// and if the statement need not be compiled again. This changes nothing, and never waits for the disk.
     ///
     /// - Throws: The error of the trial, if SQLite has rolled back the transaction because of it.
     func passesTrial() throws(EngineError) -> Bool {
         let execution = self.running
         guard let trial = execution.run.statement?.trial, let connection = self.connection else { return true }
         // To read a page, SQLite may evict a changed one, which a large transaction writes to the disk.
-        guard connection.evictedPages() <= self.configuration.memoryPages / 2 else { return false }
+        if trial.readsRow, connection.evictedPages() > self.configuration.memoryPages / 2 { return false }
         var parameters = execution.script.parameters
-        defer { trial.reset() }
+        let query = trial.query
+        defer { query.reset() }
         connection.isBrief = false
-        guard (try? trial.bind(&parameters, available: execution.script.parameterCount)) != nil else { return false }
+        guard (try? query.bind(&parameters, available: execution.script.parameterCount)) != nil else { return false }
         connection.beginMemory(valueSize: execution.size)
         connection.isBrief = true
         defer { connection.isBrief = false }
         connection.progress.begin(isBrief: true)
         var size = 0
         while size <= Connection.maximumBriefValueSize {
-            switch connection.charged({ trial.step() }) {
+            switch connection.charged({ query.step() }) {
+            case SQLITE_ROW where trial.rowGrows: return false
             case SQLITE_ROW: size += trial.rowSize
             case SQLITE_DONE: return true
             case let result where connection.isInAutocommit: throw self.failure(ResultCode(result))
