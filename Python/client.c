@@ -179,8 +179,12 @@ static int call_function(dqlite_client *client, void *context) {
     self->depth++;
     PyObject *result = PyErr_Occurred() ? NULL : PyObject_CallNoArgs(callback->function);
     int status = result == Py_True ? DQLITE_CLIENT_OK : -1;
-    // This prevents another run.
-    if (!result) dqlite_client_interrupt(client);
+    // The function catches the program's own errors, so this is an exception of a signal handler, or one that ends the
+    // program. It must pass the functions of outer calls too, and none of them may run again.
+    if (!result) {
+        self->was_signaled = true;
+        dqlite_client_interrupt(client);
+    }
     Py_XDECREF(result);
     self->depth--;
     release_gil(self);

@@ -228,9 +228,10 @@ class Connection:
                     self._note_rollback()
                     raise failures[0]
             finally:
+                # This comes before any call, because a signal handler can raise an exception after each call.
+                self._run, self._open_errors = outer_run, outer_errors
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
-                self._run, self._open_errors = outer_run, outer_errors
                 if self._is_closed:
                     self.close()
         return results[0]

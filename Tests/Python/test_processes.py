@@ -1,5 +1,6 @@
 """Signals, threads, and fork()."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -59,6 +60,30 @@ class Processes(NodeTest):
         self.when_sent("BEGIN IMMEDIATE", 1, lambda: os.kill(os.getpid(), signal.SIGINT))
         self.assertRaises(TimeoutError, connection.write, self.fail)
         self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchone(), (0,))
+
+    def test_a_signal_can_arrive_at_any_step_of_a_nested_write(self):
+        """Python runs handlers when a function begins and after a call, where it also calls a profiler."""
+
+        def raise_when_due(_frame, event, _argument):
+            if event in ("call", "c_return") and next(steps) == due:
+                raise error
+
+        connection, other, error = self.connect_with_table(), self.connect(), TimeoutError()
+        for due in itertools.count():
+            steps, caught = itertools.count(), None
+            try:
+                sys.setprofile(raise_when_due)
+                connection.write(lambda c: c.write(lambda _: None))
+            except TimeoutError as failure:
+                caught = failure
+            finally:
+                sys.setprofile(None)
+            if next(steps) <= due:
+                break
+            self.assertIs(caught, error, due)
+            connection.rollback()
+            other.write(count_up)
+        self.assertGreater(due, 10)
 
     def test_a_handler_that_returns_lets_the_call_continue(self):
         def release(*_):
