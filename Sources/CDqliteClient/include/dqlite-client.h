@@ -215,7 +215,8 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // The node reports whether the session gets a setting, a TEMP object, or TEMP rows after its setup. If it has not, the
 // client replaces a session that has ended, and carries over the results of last_insert_rowid(), changes(), and
 // total_changes(). A failover then has the same effects as without a session. Otherwise, and with nodes up to 0.7.0,
-// statements fail with DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help.
+// statements fail with DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help. A statement outside of a
+// transaction counts as such a change if the client gets neither its response nor its receipt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
