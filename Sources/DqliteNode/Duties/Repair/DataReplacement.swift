@@ -124,7 +124,8 @@ final class DataReplacement: Sendable {
                     self.logger.warning(
                         """
                         A leader lists no member with the ID or the address of this node; if the node has a new \
-                        address, start it once with the --id that "dqlite member list" shows
+                        address, start it once with the --id that "dqlite member list" shows; if it was removed, \
+                        move its data directory away
                         """, metadata: ["server.address": "\(members?.leader ?? address)"])
                 }
                 return false
