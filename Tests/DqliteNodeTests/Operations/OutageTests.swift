@@ -65,7 +65,8 @@ import Testing
         try await self.cluster.withMembers { nodes in
             try await self.cluster.waitForVoters(nodes)
             for node in nodes.prefix(2) { await node.stop() }
-            try await BackupSite.wait { nodes[2].node.status?.isServing == false }
+            // The last node may just have got the leadership, and not serve yet. The first one would then be repaired.
+            try await BackupSite.wait { nodes[2].node.status.map { $0.leader == nil } == true }
             try Data("damaged".utf8).write(to: URL(filePath: nodes[0].configuration.dataDirectory + "/identity"))
             try await nodes[0].restart()
             try await BackupSite.wait {
