@@ -27,7 +27,7 @@ final class Feed: ServiceLifecycle.Service {
 
     init(_ database: DqliteDatabase, logger: Logger = Logger(label: "feed")) {
         self.database = database.reading(.local)
-self.logger = logger
+        self.logger = logger
     }
 
     /// Returns the cursor for a new subscriber. Call this before you load the state that the events change.
