@@ -28,7 +28,8 @@ extension SQLText {
                 }
                 guard depth == 0, let set else { continue }
                 let isEnd = token.isWord("WHERE", in: sql)
-                guard isEnd || token.isSymbol(isInValue ? "," : "=", in: sql) else { continue }
+                let separators = isInValue ? [","] : ["=", "=="]
+                guard isEnd || separators.contains(token.text(in: sql)) else { continue }
                 columns.append(text(columnStart..<token.range.lowerBound))
                 columnStart = token.range.upperBound
                 isInValue.toggle()

@@ -365,10 +365,10 @@ import Testing
     }
 
     /// If a page splits, SQLite reads its neighbors, which the trial has not read.
-    @Test func textThatGrowsLeavesCallersThread() throws {
+    @Test(arguments: ["=", "=="]) func textThatGrowsLeavesCallersThread(sign: String) throws {
         let engine = try Self.engine(Self.accounts)
         let session = try engine.session()
-        let update = "UPDATE t SET n = n + 100, b = ? WHERE a = 1"
+        let update = "UPDATE t SET n = n + 100, b \(sign) ? WHERE a = 1"
         _ = try Self.exec(session, "BEGIN IMMEDIATE")
         for _ in 0..<2 { _ = try Self.exec(session, update, [.text("four")]) }
         let values: [(Value, isOnCaller: Bool)] = [
