@@ -65,7 +65,7 @@ extension StatementRunner {
     /// - Throws: The error of the trial, if SQLite has rolled back the transaction because of it.
     func passesTrial() throws(EngineError) -> Bool {
         let execution = self.running
-        guard let trial = execution.run.statement?.trial, let connection = self.connection else { return true }
+        guard let trial = execution.run.statement?.trial, let connection = self.connection else { return false }
         // To read a page, SQLite may evict a changed one, which a large transaction writes to the disk.
         if trial.readsRow, connection.evictedPages() > self.configuration.memoryPages / 2 { return false }
         var parameters = execution.script.parameters
