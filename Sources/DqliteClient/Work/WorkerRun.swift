@@ -154,8 +154,8 @@ package final class WorkerRun: Sendable {
         if !isDeferred { action() }
     }
 
-    /// Suspends a task that has reached a point where it can stop, so that it begins no more work. Throwing an error
-    /// instead would cancel its sibling tasks, which may be in the middle of a row.
+    /// Waits until the task is canceled, so that it begins no more work. If the task threw an error instead, that would
+    /// cancel its sibling tasks, which may be in the middle of a row.
     private func waitForCancellation() async {
         let end = Completion<Void>()
         self.afterFinishing { end.complete(.success(())) }
