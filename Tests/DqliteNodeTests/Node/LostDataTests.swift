@@ -79,7 +79,13 @@ private final class ByteLimit: ChannelInboundHandler {
 
         /// Waits until the node stops by itself. Returns its error, or `nil` if it stopped without one.
         func failure() async -> DqliteNodeError? {
-            guard case .failure(let error) = await self.task?.result else { return nil }
+            // The time limit cancels the test, which must then end even if the node keeps running.
+            let result = await withTaskCancellationHandler {
+                await self.task?.result
+            } onCancel: { [task] in
+                task?.cancel()
+            }
+            guard case .failure(let error) = result else { return nil }
             return error as? DqliteNodeError
         }
     }
@@ -216,10 +222,12 @@ private final class ByteLimit: ChannelInboundHandler {
     }
 
     @Test func membersOfDifferentClustersDoNotServe() async throws {
-        try await self.withMembers(3) { index, addresses in
+        try await self.withMembers(running: 2) { index, addresses in
             index < 2 ? .bootstrap : .members(addresses)
         } _: { members in
             for member in members.prefix(2) { _ = try await member.node.waitUntilReady() }
+            // Both clusters must exist first. A node that finds only one of them joins it.
+            members[2].start()
             #expect(await members[2].failure()?.message.contains("different clusters") == true)
             let addresses = members.map(\.configuration.address)
             for member in members.prefix(2) { await member.stop() }
