@@ -66,6 +66,7 @@ final class JobProgressTests: Sendable {
     private let log = MessageLog()
     private let runs = Counter()
     private let rowsRead = Atomic(0)
+    private let hasQueried = Atomic(false)
     private let readAtStart = Atomic(0)
     private let mayWrite = Atomic(false)
     private let times = Mutex<[ContinuousClock.Instant]>([])
@@ -89,6 +90,7 @@ final class JobProgressTests: Sendable {
                 let query: DqliteQuery = "SELECT id, text FROM job WHERE due < 10 ORDER BY id LIMIT \(limit)"
                 let count = try await snapshot.value("SELECT count(*) FROM (\(query))", as: Int.self)
                 self.rowsRead.add(count, ordering: .relaxed)
+                self.hasQueried.store(true, ordering: .relaxed)
                 return try await snapshot.query(query).decode((Int, String).self)
             } perform: {
                 try await perform(database, $0, $1)
@@ -143,6 +145,9 @@ final class JobProgressTests: Sendable {
             try await database.execute("INSERT INTO log VALUES (\(id))")
         }
         try await self.with(work) { _, database in
+            // If the insert commits just as the query begins, the node reports it as a change although the result
+            // already has the row. The first job would then count as progress, and run again at once.
+            try await eventually { self.hasQueried.load(ordering: .relaxed) }
             try await self.insert(1, text: "", into: database)
             try await eventually { self.noted.count >= 3 }
             #expect(self.noted[2] - self.noted[1] >= .seconds(1))
