@@ -154,8 +154,10 @@ package final class WorkerRun: Sendable {
         if !isDeferred { action() }
     }
 
-    /// Waits until the task is canceled, so that it begins no more work. If the task threw an error instead, that would
-    /// cancel its sibling tasks, which may be in the middle of a row.
+    /// Keeps the current task from starting more work, by waiting until it is canceled.
+    ///
+    /// This method does not throw. An error would cancel the other tasks of the same group, and they may still be
+    /// processing a row.
     private func waitForCancellation() async {
         let end = Completion<Void>()
         self.afterFinishing { end.complete(.success(())) }
