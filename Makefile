@@ -31,7 +31,6 @@ install-c: ## Install the C client library, without Swift (PREFIX=/usr/local, TL
 	@scripts/install-c "$(or $(PREFIX),/usr/local)"
 
 package: ## Build tarballs and Debian packages of the program and the C client, and a wheel, in .build/packages
-	@scripts/install-dependencies sqlite protobuf c-client openssl package python-package
 	@scripts/package
 
 test: ## Build and run the tests of all features

@@ -7,7 +7,7 @@
 FROM swift:6.3-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN scripts/install-dependencies sqlite protobuf c-client openssl package && scripts/package
+RUN scripts/package
 
 FROM scratch AS packages
 COPY --from=build /source/.build/packages /
