@@ -1,0 +1,53 @@
+"""The two places in which a program can keep its databases."""
+
+import subprocess
+
+from sqlalchemy import NullPool, create_engine
+
+WORKERS = 4
+# The seconds for anything that is expected to succeed, even on a busy machine.
+PATIENCE = 60
+
+
+class Storage:
+    def rows(self, database, **queries):
+        """Returns the schema, and the sorted rows of each query."""
+        # SQLAlchemy creates the constraints of some tables in a random order, so this leaves out the text.
+        queries["schema"] = """
+            SELECT s.type, s.name, c.name, c.type, c."notnull", c.dflt_value, c.pk
+            FROM sqlite_schema AS s LEFT JOIN pragma_table_info(s.name) AS c"""
+        with create_engine(self.url(database), poolclass=NullPool).connect() as connection:
+            return {
+                f"{database}, {name}": sorted(map(tuple, connection.exec_driver_sql(query)), key=repr)
+                for name, query in queries.items()}
+
+
+class Files(Storage):
+    def __init__(self, folder):
+        self.folder = folder
+
+    def __str__(self):
+        return "sqlite3"
+
+    def url(self, database):
+        return f"sqlite:///{self.folder}/{database}?timeout={PATIENCE}"
+
+    def pipe(self, database, script):
+        subprocess.run(["sqlite3", "-bail", f"{self.folder}/{database}"], input=script, text=True, check=True,
+                       stdout=subprocess.DEVNULL)
+
+
+class Cluster(Storage):
+    def __init__(self, nodes):
+        self.program, self.addresses = nodes[0].program, ",".join(node.address for node in nodes)
+
+    def __str__(self):
+        return "the nodes"
+
+    def url(self, database):
+        options = f"addresses={self.addresses}&isolation_level=READ+COMMITTED&timeout={PATIENCE}"
+        return f"sqlite+dqlite:///{database}?{options}"
+
+    def pipe(self, database, script):
+        subprocess.run([self.program, "sql", "--members", self.addresses, database], input=script, text=True,
+                       check=True, stdout=subprocess.DEVNULL)
