@@ -160,13 +160,21 @@ static int repeat(dqlite_client *client, bool writes, dqlite_client_callback *ca
         bool is_final = false;
         int status = run_once(client, writes, callback, context, &is_final);
         if (status == DQLITE_CLIENT_OK || is_final || !dqlite_client_error_is_temporary(client)) return status;
+        dqlc_restore_counts(client);
+        if (client->gives_up_if_locked && client->error.sqlite_code == DQLC_BUSY) return status;
         client->call = (struct dqlc_call){.deadline = deadline};
         if (!dqlc_back_off(client, &backoff)) return dqlc_give_up(client);
     }
 }
 
 static int transact(dqlite_client *client, bool writes, dqlite_client_callback *callback, void *context) {
-    if (client->callback.depth > 0) return run_nested(client, writes, callback, context);
+    if (client->callback.depth > 0) {
+        // The outer callback may still return the code of an earlier error.
+        struct dqlc_error earlier = client->error;
+        int value = run_nested(client, writes, callback, context);
+        if (value == DQLITE_CLIENT_OK) client->error = earlier;
+        return value;
+    }
     if (client->transaction) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }

@@ -105,6 +105,7 @@ int dqlc_enter(dqlite_client *client) {
     client->call.deadline = deadline;
     int status = dqlc_receive_unread(client);
     if (status != DQLITE_CLIENT_OK) return status;
+    if (client->keeps_all_unread) deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
     dqlc_end_watch(client);
     // The calls of a callback are parts of one call.
     if (!client->callback.is_active) atomic_store(&client->is_interrupted, false);

@@ -240,6 +240,8 @@ static int receive(dqlite_client *client, Dqlite__Response **result) {
             call->deadline = now + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
             is_stopping = true;
         } else if (is_late) {
+            // A reset cancels its query like an interrupt.
+            if (!dqlc_is_interrupted(client)) call->cancellation = DQLITE_CLIENT_TIMEOUT;
             fail_canceled(client);
             return abandon(client);
         }

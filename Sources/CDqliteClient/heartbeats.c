@@ -29,6 +29,14 @@ void dqlc_unlock(dqlite_client *client) {
     if (--client->lock_depth == 0 && client->heartbeats) pthread_mutex_unlock(&client->heartbeats->mutex);
 }
 
+int dqlc_run_hook(dqlite_client *client) {
+    pthread_mutex_t *mutex = client->lock_depth > 0 && client->heartbeats ? &client->heartbeats->mutex : NULL;
+    if (mutex) pthread_mutex_unlock(mutex);
+    int result = client->hook(client->hook_context);
+    if (mutex) pthread_mutex_lock(mutex);
+    return result;
+}
+
 int64_t dqlc_heartbeat(struct dqlc_link *link) {
     if (!link || !link->needs_heartbeats) return INT64_MAX;
     if (dqlc_now() < link->next_heartbeat) return link->next_heartbeat;

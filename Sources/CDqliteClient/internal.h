@@ -266,6 +266,13 @@ struct dqlc_callback {
     int depth;
 };
 
+// The results of last_insert_rowid(), changes(), and total_changes() before a statement or a transaction.
+struct dqlc_counts {
+    // Those that the library's functions return, and those of the session on the node.
+    int64_t changes, last_insert_rowid;
+    Dqlite__SessionState session;
+};
+
 // The state with which a session renews itself.
 struct dqlc_renewal {
     // The SQL that begins each session, or NULL if the session does not renew itself.
@@ -275,6 +282,8 @@ struct dqlc_renewal {
     Dqlite__SessionState state;
     // Whether the session may hold something that its setup does not restore.
     bool holds_more;
+    // Whether the session still has the counts of a lost attempt, instead of those of `state`.
+    bool needs_counts;
 };
 
 // The wait of dqlite_client_await_change(). There is none if `session` is 0.
@@ -335,6 +344,10 @@ struct dqlite_client {
     bool is_in_doubt;
     uint64_t last_session_id;
     int64_t changes, last_insert_rowid;
+    struct dqlc_counts earlier_counts;
+    // The package for Python sets these. With the first, unread rows have no limit, and each part of them gets the time
+    // of a call. With the second, dqlite_client_write() makes no further attempt if another session has the lock.
+    bool keeps_all_unread, gives_up_if_locked;
     uint64_t random;
     // In microseconds: the length of the last wait for a response, or 0, and the time at which the client has made up
     // for all busy polling that brought no response.
@@ -365,6 +378,8 @@ void dqlc_adopt(dqlite_client *client);
 // Every use of the connection is between these calls, which keep the thread away. They can be nested.
 void dqlc_lock(dqlite_client *client);
 void dqlc_unlock(dqlite_client *client);
+// Runs the program's hook, and returns its result. The thread sends the heartbeats meanwhile, so the hook can be slow.
+int dqlc_run_hook(dqlite_client *client);
 // Starts the thread, unless it runs.
 int dqlc_heartbeats_start(dqlite_client *client);
 void dqlc_heartbeats_stop(dqlite_client *client);
@@ -482,6 +497,17 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request);
 // Returns the result of such a call, whose request has ended with `status`.
 int dqlc_leave_session(dqlite_client *client, int status);
 
+// MARK: counts.c
+
+// Records the counts of the call's statement.
+void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid);
+// Remembers the counts, before a statement or a transaction that may have to be repeated.
+void dqlc_save_counts(dqlite_client *client);
+// Returns to those counts, after an attempt that has committed nothing.
+void dqlc_restore_counts(dqlite_client *client);
+// Gives the counts of `state` to the client's session on the node.
+int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state);
+
 // MARK: local.c
 
 // Makes a request a local read, if the client or its transaction only reads. Fails if the request may write.
@@ -525,8 +551,6 @@ struct dqlite_client_stmt {
     dqlite_client_stmt *next_reader;
 };
 
-// Records the counts of the call's statement.
-void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid);
 // Fails unless all parameters are set.
 int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error);
 // Ends the call unless a part of a result consists of whole rows with known types.

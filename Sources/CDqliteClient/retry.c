@@ -195,7 +195,10 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
             client->is_in_doubt = true;
         }
         if (status == DQLITE_CLIENT_OK || dqlc_has_lost_session(client)) return status;
-        if (is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction) {
+        bool is_lost = is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction;
+        // If this function gives up, the program may repeat the call.
+        if (is_lost || (!client->transaction && dqlite_client_error_is_temporary(client))) dqlc_restore_counts(client);
+        if (is_lost) {
             if (dqlc_now() < client->call.deadline && !client->call.cancellation) continue;
         } else if (may_repeat(client)) {
             if (dqlc_back_off(client, &backoff)) continue;
@@ -255,6 +258,7 @@ int dqlc_run(
         request->in_transaction = !client->is_snapshot;
     }
     bool had_transaction = client->transaction;
+    if (!had_transaction) dqlc_save_counts(client);
     bool is_inside = request->in_transaction && !traits.ends_transaction && !traits.confirms;
     status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
     if (status != DQLITE_CLIENT_OK) return status;

@@ -125,12 +125,18 @@ static size_t size_of(const Dqlite__RowsResponse *rows) {
     return dqlite__rows_response__get_packed_size(rows) + (rows->n_values + 1) * VALUE_OVERHEAD;
 }
 
+static void restart_deadline(dqlite_client *client) {
+    client->call.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
+}
+
 int dqlc_receive_unread(dqlite_client *client) {
     dqlite_client_stmt *stmt = client->receiver;
     if (!stmt) return DQLITE_CLIENT_OK;
     if (!stmt->failure && !(stmt->failure = malloc(sizeof *stmt->failure))) return dqlc_fail_memory(&client->error);
     while (client->receiver) {
-        if (stmt->unread_size > MAXIMUM_UNREAD) {
+        if (client->keeps_all_unread) {
+            restart_deadline(client);
+        } else if (stmt->unread_size > MAXIMUM_UNREAD) {
             return dqlc_fail(
                 &client->error, DQLITE_CLIENT_TOO_BIG,
                 "the unread rows of another statement need more than 64 MiB; step through them, or reset it");
@@ -153,10 +159,6 @@ int dqlc_receive_unread(dqlite_client *client) {
         stmt->last_unread = part;
     }
     return DQLITE_CLIENT_OK;
-}
-
-static void restart_deadline(dqlite_client *client) {
-    client->call.deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
 }
 
 static int fail_rolled_back(struct dqlc_error *error, const char *problem) {

@@ -82,17 +82,6 @@ static int run_setup(dqlite_client *client) {
     return status;
 }
 
-// Lets last_insert_rowid(), changes(), and total_changes() continue where the last session has ended.
-static int resume(dqlite_client *client, Dqlite__SessionState *state) {
-    Dqlite__ResumeSessionRequest body = DQLITE__RESUME_SESSION_REQUEST__INIT;
-    body.state = state;
-    Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.session_id = client->session;
-    request.body_case = DQLITE__REQUEST__BODY_RESUME_SESSION;
-    request.resume_session = &body;
-    return dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_EMPTY);
-}
-
 static int set_up(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal, earlier = *renewal;
     bool is_renewal = client->has_used_session, has_reports = client->link->reports_session_state;
@@ -102,7 +91,7 @@ static int set_up(dqlite_client *client) {
     }
     renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
     int status = run_setup(client);
-    if (status == DQLITE_CLIENT_OK && is_renewal) status = resume(client, &earlier.state);
+    if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
         renewal->version = renewal->state.version;
         renewal->holds_more = !has_reports;
@@ -120,13 +109,21 @@ static int set_up(dqlite_client *client) {
 }
 
 int dqlc_open_session(dqlite_client *client) {
-    if (client->link->session == client->session) return DQLITE_CLIENT_OK;
+    struct dqlc_renewal *renewal = &client->renewal;
+    if (client->link->session == client->session) {
+        return renewal->needs_counts ? dqlc_send_counts(client, &renewal->state) : DQLITE_CLIENT_OK;
+    }
     if (!client->link->reports_ends) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_ERROR, "the leader is too old for DQLITE_CLIENT_SESSION, so upgrade it");
     }
-    int status = client->renewal.setup ? set_up(client) : DQLITE_CLIENT_OK;
-    if (status == DQLITE_CLIENT_OK) client->link->session = client->session;
+    if (!renewal->setup) renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
+    int status = renewal->setup ? set_up(client) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) return status;
+    client->link->session = client->session;
+    renewal->needs_counts = false;
+    // The program's first call begins after the setup.
+    dqlc_save_counts(client);
     return status;
 }
 
@@ -145,8 +142,7 @@ int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause) {
 
 int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
     request->session_id = client->session;
-    request->wants_end = true;
-    request->wants_session_state = client->renewal.setup != NULL;
+    request->wants_end = request->wants_session_state = true;
     // The statements of a callback cannot commit, and none may follow the end of its transaction.
     bool is_in_callback = client->callback.depth > 0;
     // This field would reject the statements that follow a COMMIT. Without it, the node reports a lost transaction only
@@ -165,6 +161,8 @@ int dqlc_leave_session(dqlite_client *client, int status) {
     if (has_run || client->transaction || (client->link && client->link->session == client->session))
         client->has_used_session = true;
     if (client->link && !client->transaction) client->link->needs_heartbeats = false;
+    // A script has committed, and has begun another transaction. The loss of that one must not undo the first's counts.
+    if (client->call.has_end && client->call.has_committed && client->call.is_in_transaction) dqlc_save_counts(client);
     if (status == DQLITE_CLIENT_TRANSACTION_ENDED && client->transaction && !client->callback.is_active) {
         dqlc_add_advice(&client->error, "; call dqlite_client_rollback()");
     }

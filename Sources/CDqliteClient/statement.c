@@ -7,12 +7,6 @@
 // SQLite allows 32,766 parameters by default, and 250,000 on Debian.
 enum { MAXIMUM_PARAMETERS = 1 << 18 };
 
-void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid) {
-    client->changes = changes;
-    // The node knows nothing of earlier calls, and reports 0 if this one has inserted no row.
-    if (last_insert_rowid != 0 || client->call.may_insert) client->last_insert_rowid = last_insert_rowid;
-}
-
 static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct dqlc_sql_traits traits) {
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
@@ -68,14 +62,6 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
     exec.n_parameters = stmt->parameter_count;
     exec.parameters = stmt->parameters;
     return execute(stmt->client, &exec, stmt->traits);
-}
-
-int64_t dqlite_client_changes(const dqlite_client *client) {
-    return client->changes;
-}
-
-int64_t dqlite_client_last_insert_rowid(const dqlite_client *client) {
-    return client->last_insert_rowid;
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.

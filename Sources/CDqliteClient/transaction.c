@@ -150,6 +150,7 @@ int dqlc_commit(dqlite_client *client) {
     if (status != DQLITE_CLIENT_OK && client->session) return status;
     // A program that repeats its transaction must not get the rows of this attempt.
     if (status != DQLITE_CLIENT_OK) dqlc_reset_readers(client);
+    if (status != DQLITE_CLIENT_OK && dqlite_client_error_is_temporary(client)) dqlc_restore_counts(client);
     dqlc_end_transaction(client);
     return status;
 }
@@ -163,6 +164,7 @@ int dqlite_client_commit(dqlite_client *client) {
 
 void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
+    bool may_be_repeated = client->cause.code && dqlc_may_pass(&client->cause) && !client->is_in_doubt;
     if (client->session) {
         dqlc_undo_readers(client);
         for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
@@ -195,6 +197,7 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     }
     client->error = error;
     dqlc_end_transaction(client);
+    if (may_be_repeated) dqlc_restore_counts(client);
 }
 
 void dqlite_client_rollback(dqlite_client *client) {

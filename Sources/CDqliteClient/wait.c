@@ -32,7 +32,7 @@ void dqlc_wait(dqlite_client *client, struct pollfd *sockets, size_t count, int6
     int ready = poll(sockets, (nfds_t)count + 1, duration < 0 ? 0 : duration > INT_MAX ? INT_MAX : (int)duration);
     if (client->hook && (ready < 0 || dqlc_now() >= client->hook_due)) {
         client->hook_due = dqlc_now() + HOOK_INTERVAL;
-        if (client->hook(client->hook_context)) atomic_store(&client->is_interrupted, true);
+        if (dqlc_run_hook(client)) atomic_store(&client->is_interrupted, true);
     }
     if (ready <= 0 || !sockets[count].revents) return;
     char bytes[256];

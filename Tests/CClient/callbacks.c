@@ -178,6 +178,32 @@ static int nest(dqlite_client *client, void *context) {
     return dqlite_client_exec(client, "INSERT INTO t VALUES (4)");
 }
 
+static int fail_before_a_read(dqlite_client *client, void *context) {
+    (void)context;
+    int status = dqlite_client_exec(client, ONE "; " ONE);
+    OK(dqlite_client_read(client, perform, &(struct script){0}));
+    return status;
+}
+
+static void nested_call_keeps_an_earlier_error(dqlite_client *client) {
+    FAILS(dqlite_client_write(client, fail_before_a_read, NULL), ERROR, NOT_COMMITTED, "UNIQUE");
+    CHECK(take_sum() == 0);
+}
+
+static int insert_after_counts(dqlite_client *client, void *context) {
+    (void)context;
+    CHECK(dqlite_client_last_insert_rowid(client) == 42 && dqlite_client_changes(client) == 2);
+    int status = dqlite_client_exec(client, "INSERT INTO t (rowid, x) VALUES (50, 4)");
+    if (runs++ == 0) cut_connection();
+    return status;
+}
+
+static void each_run_gets_the_earlier_counts(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "INSERT INTO t (rowid, x) VALUES (41, 1), (42, 2)"));
+    OK(dqlite_client_write(client, insert_after_counts, NULL));
+    CHECK(dqlite_client_last_insert_rowid(client) == 50 && runs == 2 && take_sum() == 7);
+}
+
 static void nested_write_is_a_savepoint(dqlite_client *client) {
     OK(dqlite_client_write(client, nest, NULL));
     CHECK(take_sum() == 5);
@@ -336,6 +362,8 @@ void test_callbacks(const char *addresses) {
         RUN(ignored_errors_commit_no_part, client);
         RUN(callback_cannot_end_its_transaction, client);
         RUN(nested_write_is_a_savepoint, client);
+        RUN(nested_call_keeps_an_earlier_error, client);
+        RUN(each_run_gets_the_earlier_counts, client);
         RUN(outer_rows_stay_outside, client);
         RUN(interrupt_stops_all_but_the_commit, client);
         RUN(runs_end_at_the_timeout, client);
@@ -346,4 +374,44 @@ void test_callbacks(const char *addresses) {
     RUN(lost_session_ends_the_runs, client);
     dqlite_client_close(client);
     dqlite_client_close(other);
+}
+
+static int insert_counts_and_linger(dqlite_client *client, void *context) {
+    (void)context;
+    int status = dqlite_client_exec(client, "INSERT INTO t VALUES (last_insert_rowid() * 100 + changes())");
+    // The node ends the transaction of the first run, but the session lasts.
+    while (runs == 0 && !status) pause_briefly(), status = dqlite_client_exec(client, "SELECT 1");
+    runs++;
+    return status;
+}
+
+void test_repetition_in_one_session(const char *addresses) {
+    other = open_patiently(addresses, "repetition");
+    as_other("CREATE TABLE t (x)");
+    for (int has_setup = 0; has_setup < 2; has_setup++) {
+        dqlite_client *client = open_patiently(addresses, "repetition");
+        OK(has_setup ? dqlite_client_set_session_setup(client, "")
+                     : dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
+        OK(dqlite_client_exec(client, "INSERT INTO t (rowid, x) VALUES (41, 0), (42, 0)"));
+        OK(dqlite_client_write(client, insert_counts_and_linger, NULL));
+        CHECK(runs >= 2 && take_sum() == 4202);
+        dqlite_client_close(client);
+    }
+    dqlite_client_close(other);
+}
+
+static int leave_rows_unread(dqlite_client *client, void *stmt) {
+    ROW(stmt);
+    command("freeze", dqlite_client_leader_address(client));
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 50));
+    return DQLITE_CLIENT_OK;
+}
+
+void test_timeout_of_a_reset(const char *addresses) {
+    dqlite_client *client = open_patiently(addresses, "repetition");
+    dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT i FROM n");
+    OK(dqlite_client_set_option(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS, 50));
+    FAILS(dqlite_client_read(client, leave_rows_unread, stmt), TIMEOUT, NOT_COMMITTED, "in time");
+    dqlite_client_finalize(stmt);
+    dqlite_client_close(client);
 }

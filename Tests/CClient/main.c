@@ -95,6 +95,9 @@ int main(int argc, char **argv) {
         test_failover(argv[2]);
         if (!has_old_nodes()) test_ledger(argv[2]);
         test_live(argv[2], true);
+    } else if (argc == 3 && strcmp(argv[1], "limits") == 0) {
+        RUN(test_repetition_in_one_session, argv[2]);
+        RUN(test_timeout_of_a_reset, argv[2]);
     } else if (argc == 8 && strcmp(argv[1], "tls") == 0) {
         try_tls(argv + 2);
     } else if (argc == 4 && strcmp(argv[1], "scenario") == 0) {
@@ -103,7 +106,7 @@ int main(int argc, char **argv) {
         serve_scenario(argv[3], argv[4], argv[2]);
     } else {
         fputs(
-            "usage: tests mocks | tokens FILE | statements ADDRESSES | failover ADDRESSES | tls ... | scenario ...\n",
+            "usage: tests mocks | tokens FILE | statements|failover|limits ADDRESSES | tls ... | scenario ...\n",
             stderr);
         return 2;
     }

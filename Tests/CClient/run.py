@@ -104,8 +104,11 @@ def test_with_sanitizers(dqlite):
         "-o", "tests")
     run("./tests", "mocks")
     run("./tests", "tokens", ROOT / "Tests/DqliteSQLTests/statements.txt")
-    for name, flags in [("statements", CALM), ("failover", QUICK)]:
-        with running(dqlite, *flags) as cluster, started("./tests", name, cluster.members) as tests:
+    parts = [("statements", CALM, 3), ("failover", QUICK, 3)]
+    if "OLD_NODES" not in os.environ:
+        parts.append(("limits", [*CALM, "--maximum-transaction-duration", "500ms"], 1))
+    for name, flags, size in parts:
+        with running(dqlite, *flags, size=size) as cluster, started("./tests", name, cluster.members) as tests:
             for verb, address in map(str.split, tests.stdout):
                 disturb(verb, cluster.nodes[address], cluster)
                 tests.stdin.write("\n")

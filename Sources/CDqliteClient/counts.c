@@ -1,0 +1,48 @@
+// The last rowid and the counts of changes.
+//
+// A statement can store them, so an attempt that is lost must not leave its own for the next one (rule 74).
+#include "internal.h"
+
+void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid) {
+    client->changes = changes;
+    // The node knows nothing of earlier calls, and reports 0 if this one has inserted no row.
+    if (last_insert_rowid != 0 || client->call.may_insert) client->last_insert_rowid = last_insert_rowid;
+}
+
+int64_t dqlite_client_changes(const dqlite_client *client) {
+    return client->changes;
+}
+
+int64_t dqlite_client_last_insert_rowid(const dqlite_client *client) {
+    return client->last_insert_rowid;
+}
+
+void dqlc_save_counts(dqlite_client *client) {
+    client->earlier_counts = (struct dqlc_counts){client->changes, client->last_insert_rowid, client->renewal.state};
+}
+
+void dqlc_restore_counts(dqlite_client *client) {
+    const struct dqlc_counts *earlier = &client->earlier_counts;
+    client->changes = earlier->changes;
+    client->last_insert_rowid = earlier->last_insert_rowid;
+    Dqlite__SessionState *state = &client->renewal.state;
+    if (state->last_insert_rowid != earlier->session.last_insert_rowid || state->changes != earlier->session.changes ||
+        state->total_changes != earlier->session.total_changes) {
+        client->renewal.needs_counts = true;
+    }
+    state->last_insert_rowid = earlier->session.last_insert_rowid;
+    state->changes = earlier->session.changes;
+    state->total_changes = earlier->session.total_changes;
+}
+
+int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state) {
+    Dqlite__ResumeSessionRequest body = DQLITE__RESUME_SESSION_REQUEST__INIT;
+    body.state = state;
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = client->session;
+    request.body_case = DQLITE__REQUEST__BODY_RESUME_SESSION;
+    request.resume_session = &body;
+    int status = dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_EMPTY);
+    if (status == DQLITE_CLIENT_OK) client->renewal.needs_counts = false;
+    return status;
+}
