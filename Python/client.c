@@ -1,8 +1,9 @@
 // The type Client, and the module.
 #include "library.h"
 
-// The package reads SQL with the library's tokenizer, so that the two agree.
-#include "../Sources/CDqliteClient/internal.h"
+// The milliseconds for which a call keeps signal handlers waiting. As in sqlite3, a handler then runs after a short
+// statement, where it can use the connection, and where its exception costs no transaction.
+enum { SHORT_CALL = 500 };
 
 static PyObject *statement_type;
 
@@ -51,6 +52,7 @@ static void release_gil(Client *self) {
     PyThreadState *thread = PyEval_SaveThread();
     finalize_handles(dropped);
     self->thread = thread;
+    self->call_start = dqlc_now();
 }
 
 static void acquire_gil(Client *self) {
@@ -73,7 +75,7 @@ bool client_leave(Client *self, int status) {
 // The exception of a handler stays set until the call returns.
 static int run_signal_handlers(void *context) {
     Client *self = context;
-    if (!self->thread) return 0;
+    if (!self->thread || dqlc_now() - self->call_start < SHORT_CALL) return 0;
     acquire_gil(self);
     bool has_raised = !PyErr_Occurred() && PyErr_CheckSignals() != 0;
     if (has_raised) self->was_signaled = true;
@@ -108,8 +110,11 @@ static void client_dealloc(Client *self) {
 
 static PyObject *client_new(PyTypeObject *type, PyObject *arguments, PyObject *Py_UNUSED(keywords)) {
     const char *addresses, *database, *setup;
+    int waits;
     PyObject *make_error, *adapt;
-    if (!PyArg_ParseTuple(arguments, "sssOO:connect", &addresses, &database, &setup, &make_error, &adapt)) return NULL;
+    if (!PyArg_ParseTuple(arguments, "ssspOO:connect", &addresses, &database, &setup, &waits, &make_error, &adapt)) {
+        return NULL;
+    }
     Client *self = (Client *)PyType_GenericAlloc(type, 0);
     if (!self) return NULL;
     self->make_error = Py_NewRef(make_error);
@@ -118,7 +123,11 @@ static PyObject *client_new(PyTypeObject *type, PyObject *arguments, PyObject *P
     if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_STRICT_BINDS, 1);
     if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_HEARTBEATS, 1);
     if (!status) status = dqlite_client_set_session_setup(self->client, setup);
-    if (!status) dqlite_client_set_interrupt_hook(self->client, run_signal_handlers, self);
+    if (!status) {
+        dqlite_client_set_interrupt_hook(self->client, run_signal_handlers, self);
+        self->client->keeps_all_unread = true;
+        self->client->gives_up_if_locked = !waits;
+    }
     if (!client_succeeded(self, status)) Py_CLEAR(self);
     return (PyObject *)self;
 }
@@ -147,9 +156,12 @@ static PyObject *client_run_script(Client *self, PyObject *arguments) {
     return none_if(client_leave(self, dqlite_client_exec(self->client, sql)));
 }
 
+int begin_transaction(Client *self, PyObject *takes_lock) {
+    return dqlite_client_begin(self->client, takes_lock == Py_True ? DQLITE_CLIENT_IMMEDIATE : DQLITE_CLIENT_DEFERRED);
+}
+
 static PyObject *client_begin(Client *self, PyObject *takes_lock) {
-    int mode = takes_lock == Py_True ? DQLITE_CLIENT_IMMEDIATE : DQLITE_CLIENT_DEFERRED;
-    return none_if(client_enter(self) && client_leave(self, dqlite_client_begin(self->client, mode)));
+    return none_if(client_enter(self) && client_leave(self, begin_transaction(self, takes_lock)));
 }
 
 static PyObject *client_commit(Client *self, PyObject *Py_UNUSED(none)) {
@@ -211,21 +223,21 @@ static PyObject *client_transaction_state(Client *self, PyObject *Py_UNUSED(none
 // The GIL keeps this function apart from close().
 static PyObject *client_interrupt(Client *self, PyObject *Py_UNUSED(none)) {
     if (self->client) dqlite_client_interrupt(self->client);
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *client_close(Client *self, PyObject *Py_UNUSED(none)) {
-    if (!self->client) Py_RETURN_NONE;
+    if (!self->client) return Py_NewRef(Py_None);
     if (!client_check(self)) return NULL;
     if (self->depth > 0) return none_if(refuse(self, "a callback cannot close its client"));
     close_client(self);
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *client_abandon(Client *self, PyObject *Py_UNUSED(none)) {
     self->client = NULL;
     self->is_abandoned = true;
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *scan(PyObject *Py_UNUSED(module), PyObject *arguments) {

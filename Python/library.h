@@ -9,8 +9,11 @@
 #define PY_SSIZE_T_CLEAN
 #include <Python.h>
 
-#include <dqlite-client.h>
-#include <stdbool.h>
+// The package shares the library's tokenizer and clock, and has settings that programs in C do not need.
+#include "../Sources/CDqliteClient/internal.h"
+
+// From Python 3.12 on, this macro adds no reference, whatever Py_LIMITED_API says. The wheel would then crash 3.11.
+#undef Py_RETURN_NONE
 
 struct handle {
     dqlite_client_stmt *stmt;
@@ -25,6 +28,8 @@ typedef struct {
     struct handle *dropped;
     // The state of the calling thread, while that has released the GIL.
     PyThreadState *thread;
+    // When it has released the GIL, in the time of dqlc_now().
+    int64_t call_start;
     // The number of callbacks that are running.
     int depth;
     // A signal handler or a finalizer can run in the middle of a call, on the thread that holds the lock.
@@ -44,6 +49,8 @@ bool client_succeeded(Client *self, int status);
 bool client_enter(Client *self);
 bool client_leave(Client *self, int status);
 
+// Begins a transaction that takes the write lock at once if `takes_lock` is True. It needs no GIL.
+int begin_transaction(Client *self, PyObject *takes_lock);
 void finalize_handles(struct handle *handle);
 void free_object(void *object);
 

@@ -43,6 +43,11 @@ PyObject *statement_new(PyObject *type, Client *owner, const char *sql) {
 
 static void statement_dealloc(Statement *self) {
     Client *owner = self->owner;
+    // The node can release the snapshot of a half-read query now. This does not wait for it.
+    dqlite_client_stmt *running = owner->client && !owner->is_busy ? owner->client->receiver : NULL;
+    if (running && self->handle && running == self->handle->stmt && running->traits.only_reads) {
+        dqlc_cancel(owner->client, DQLITE_CLIENT_INTERRUPTED);
+    }
     if (self->handle && (owner->client || owner->is_abandoned)) {
         self->handle->next = owner->dropped;
         owner->dropped = self->handle;
@@ -90,7 +95,7 @@ static bool bind_basic(Statement *self, int index, PyObject *value) {
     return client_succeeded(self->owner, status);
 }
 
-static bool bind(Statement *self, int index, PyObject *value) {
+static bool bind_value(Statement *self, int index, PyObject *value) {
     value = is_basic(value) ? Py_NewRef(value) : PyObject_CallFunction(self->owner->adapt, "iO", index, value);
     bool is_bound = value && client_check(self->owner) && bind_basic(self, index, value);
     Py_XDECREF(value);
@@ -130,7 +135,7 @@ static PyObject *take_value(const char **position) {
     const char *bytes = *position += sizeof cell;
     if (cell.type == DQLITE_CLIENT_INTEGER) return PyLong_FromLongLong(cell.integer);
     if (cell.type == DQLITE_CLIENT_FLOAT) return PyFloat_FromDouble(cell.real);
-    if (cell.type == DQLITE_CLIENT_NULL) Py_RETURN_NONE;
+    if (cell.type == DQLITE_CLIENT_NULL) return Py_NewRef(Py_None);
     *position += cell.size;
     if (cell.type == DQLITE_CLIENT_TEXT) return PyUnicode_DecodeUTF8(bytes, (Py_ssize_t)cell.size, NULL);
     return PyBytes_FromStringAndSize(bytes, (Py_ssize_t)cell.size);
@@ -150,15 +155,19 @@ static PyObject *make_rows(const struct cells *cells, int column_count) {
     return rows;
 }
 
-static PyObject *statement_fetch(Statement *self, PyObject *Py_UNUSED(none)) {
+// Unless `takes_lock` is None, the statement must run in a transaction.
+static PyObject *fetch(Statement *self, PyObject *takes_lock) {
     if (!client_enter(self->owner)) return NULL;
     dqlite_client_stmt *stmt = self->handle->stmt;
     struct cells cells = {0};
-    int status;
-    do {
+    // A signal handler may have ended the transaction that was begun for the statement.
+    bool begins = takes_lock != Py_None && !dqlite_client_transaction_state(self->owner->client);
+    int status = begins ? begin_transaction(self->owner, takes_lock) : DQLITE_CLIENT_OK;
+    while (status == DQLITE_CLIENT_OK ||
+           (status == DQLITE_CLIENT_ROW && cells.size < FETCH_SIZE && !cells.lacks_memory)) {
         status = dqlite_client_step(stmt);
         if (status == DQLITE_CLIENT_ROW) copy_row(stmt, &cells);
-    } while (status == DQLITE_CLIENT_ROW && cells.size < FETCH_SIZE && !cells.lacks_memory);
+    }
     // The cache of statements must not keep large values.
     if (status != DQLITE_CLIENT_ROW) dqlite_client_clear_bindings(stmt);
     long long changes = dqlite_client_changes(self->owner->client);
@@ -169,18 +178,22 @@ static PyObject *statement_fetch(Statement *self, PyObject *Py_UNUSED(none)) {
     return Py_BuildValue("NOLL", rows, status == DQLITE_CLIENT_ROW ? Py_True : Py_False, changes, rowid);
 }
 
-static PyObject *statement_start(Statement *self, PyObject *values) {
-    Py_ssize_t count = PyTuple_Size(values);
-    if (count < 0) return NULL;
-    for (int index = 0; index < count; index++) {
-        if (!bind(self, index + 1, PyTuple_GetItem(values, index))) return NULL;
+static PyObject *statement_fetch(Statement *self, PyObject *Py_UNUSED(none)) {
+    return fetch(self, Py_None);
+}
+
+static PyObject *statement_start(Statement *self, PyObject *arguments) {
+    PyObject *values, *takes_lock;
+    if (!PyArg_ParseTuple(arguments, "O!O", &PyTuple_Type, &values, &takes_lock)) return NULL;
+    for (int index = 0; index < PyTuple_Size(values); index++) {
+        if (!bind_value(self, index + 1, PyTuple_GetItem(values, index))) return NULL;
     }
-    return statement_fetch(self, NULL);
+    return fetch(self, takes_lock);
 }
 
 static PyObject *statement_description(Statement *self, PyObject *Py_UNUSED(none)) {
     int count = dqlite_client_column_count(self->handle->stmt);
-    if (count == 0) Py_RETURN_NONE;
+    if (count == 0) return Py_NewRef(Py_None);
     PyObject *columns = PyTuple_New(count), *none = Py_None;
     for (int index = 0; columns && index < count; index++) {
         const char *text = dqlite_client_column_name(self->handle->stmt, index);
@@ -201,7 +214,7 @@ static PyObject *statement_reset(Statement *self, PyObject *Py_UNUSED(none)) {
 
 static PyMethodDef methods[] = {
     {"parameter_names", (PyCFunction)statement_parameter_names, METH_NOARGS, NULL},
-    {"start", (PyCFunction)statement_start, METH_O, NULL},
+    {"start", (PyCFunction)statement_start, METH_VARARGS, NULL},
     {"fetch", (PyCFunction)statement_fetch, METH_NOARGS, NULL},
     {"description", (PyCFunction)statement_description, METH_NOARGS, NULL},
     {"reset", (PyCFunction)statement_reset, METH_NOARGS, NULL},

@@ -36,6 +36,7 @@ from ._values import (
     TimeFromTicks,
     Timestamp,
     TimestampFromTicks,
+    register_adapter,
 )
 
 __all__ = [
@@ -43,7 +44,7 @@ __all__ = [
     "DataError", "DatabaseError", "Date", "DateFromTicks", "Error", "IntegrityError", "InterfaceError", "InternalError",
     "NotSupportedError", "OperationalError", "Outcome", "ProgrammingError", "Row", "SessionLostError", "Time",
     "TimeFromTicks", "Timestamp", "TimestampFromTicks", "Warning", "__version__", "apilevel", "connect", "paramstyle",
-    "sqlite_version_info", "threadsafety",
+    "register_adapter", "sqlite_version", "sqlite_version_info", "threadsafety",
 ]
 
 apilevel = "2.0"
@@ -51,4 +52,5 @@ paramstyle = "qmark"
 threadsafety = 2
 # The oldest version that a node accepts. `SELECT sqlite_version()` returns the leader's.
 sqlite_version_info = (3, 40, 0)
+sqlite_version = ".".join(map(str, sqlite_version_info))
 connect = Connection

@@ -3,9 +3,9 @@
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from types import CoroutineType, GeneratorType, TracebackType
-from typing import Final, Literal, Self, TypeVar
+from typing import Final, Literal, Self, TypeVar, overload
 
 from . import _errors, _library
 from ._cursor import Cursor, RowFactory, Transaction
@@ -14,9 +14,11 @@ from ._statement import CHANGING_VERBS, Parameters, Statement
 from ._values import adapt
 
 T = TypeVar("T")
+C = TypeVar("C", bound=Cursor)
 Path = str | os.PathLike[str]
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
+_DEFAULT_TIMEOUT = 5.0
 _LONGEST_MS = 2**31 - 1
 # The states of a transaction in dqlite-client.h.
 _OPEN, _LOST = 1, 2
@@ -31,9 +33,11 @@ class Connection:
     counts as one call. The child of a fork() gets a session of its own.
 
     addresses: The nodes, as a sequence or separated by commas.
-    timeout: The limit for each call in seconds, including its wait for a leader or for the write lock.
+    timeout: The limit for each call in seconds, including its wait for a leader or for the write lock. With 0, a call
+        does not wait for the lock, and has the default limit for everything else.
     setup: SQL that runs at the start of each session, and so again after a failover. Put your PRAGMAs here.
     isolation_level, autocommit, cached_statements: As in sqlite3.
+    check_same_thread: Has no effect, because any thread may use a connection.
     tls_certificate, tls_key, tls_ca: The paths of PEM files.
     tls_server_name: The name that the nodes' certificates must have, instead of the hosts of their addresses.
     """
@@ -44,10 +48,10 @@ class Connection:
     ProgrammingError, NotSupportedError = _errors.ProgrammingError, _errors.NotSupportedError
 
     def __init__(
-        self, addresses: str | Sequence[str], database: str, *, timeout: float = 5.0, setup: str = "",
+        self, addresses: str | Sequence[str], database: str, *, timeout: float = _DEFAULT_TIMEOUT, setup: str = "",
         isolation_level: str | None = "", autocommit: bool | Literal[-1] = LEGACY_TRANSACTION_CONTROL,
         cached_statements: int = 128, tls_certificate: Path | None = None, tls_key: Path | None = None,
-        tls_ca: Path | None = None, tls_server_name: str | None = None,
+        tls_ca: Path | None = None, tls_server_name: str | None = None, check_same_thread: bool = True,
     ) -> None:
         if cached_statements < 0:
             raise ValueError(f"cached_statements is {cached_statements}, but must not be negative")
@@ -59,14 +63,19 @@ class Connection:
         self._transaction: Transaction | None = None
         # An object that stands for the current run of a function in write() or read().
         self._run: object = None
+        # The iterators that executemany() has taken in the current run of the outermost function, and in earlier runs.
+        # The keys are their IDs, because an iterator need not be hashable.
+        self._iterators: dict[int, object] = {}
+        self._used_iterators: dict[int, object] = {}
         # Errors whose calls may have left changes in the open transaction, and that no commit can have followed. A
         # strong reference would form a cycle with the traceback, and keep a dropped connection open.
         self._open_errors: list[weakref.ref[_errors.Error]] = []
         self._is_closed = self._is_interrupted = False
         addresses = addresses if isinstance(addresses, str) else ",".join(addresses)
+        self._waits_for_lock = timeout != 0
         # The timeout of the call ends the wait for the write lock.
-        setup = f"PRAGMA busy_timeout = {_LONGEST_MS}; {setup}"
-        self._client = _library.Client(addresses, database, setup, _errors.make_error, adapt)
+        setup = f"PRAGMA busy_timeout = {_LONGEST_MS if self._waits_for_lock else 0}; {setup}"
+        self._client = _library.Client(addresses, database, setup, self._waits_for_lock, _errors.make_error, adapt)
         self.timeout, self.isolation_level, self.autocommit = timeout, isolation_level, autocommit
         if (tls_certificate, tls_key, tls_ca, tls_server_name) != (None,) * 4:
             if tls_certificate is None or tls_key is None or tls_ca is None:
@@ -83,11 +92,13 @@ class Connection:
 
     @timeout.setter
     def timeout(self, seconds: float) -> None:
-        if not 1 <= seconds * 1000 <= _LONGEST_MS:
-            raise ValueError(f"timeout is {seconds}, but must be from 0.001 to {_LONGEST_MS // 1000} seconds")
+        if seconds != 0 and not 1 <= seconds * 1000 <= _LONGEST_MS:
+            raise ValueError(f"timeout is {seconds}, but must be 0, or from 0.001 to {_LONGEST_MS // 1000} seconds")
+        if (seconds != 0) != self._waits_for_lock:
+            raise ValueError("timeout cannot change to 0 or from 0; open another connection")
         with self._lock:
-            self._client.set_timeout(round(seconds * 1000))
             self._timeout = seconds
+            self._client.set_timeout(round(self._call_limit * 1000))
 
     @property
     def isolation_level(self) -> str | None:
@@ -121,9 +132,13 @@ class Connection:
         with self._lock:
             return self._client.transaction_state() != 0
 
-    def cursor(self) -> Cursor:
+    @overload
+    def cursor(self) -> Cursor: ...
+    @overload
+    def cursor(self, factory: Callable[[Self], C]) -> C: ...
+    def cursor(self, factory: Callable[[Self], Cursor] = Cursor) -> Cursor:
         self._check_open()
-        return Cursor(self)
+        return factory(self)
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         return Cursor(self).execute(sql, parameters)
@@ -153,7 +168,10 @@ class Connection:
                 self._note_rollback()
 
     def __enter__(self) -> Self:
-        self._check_open()
+        with self._lock:
+            self._check_open()
+            if self._run:
+                raise ProgrammingError("a function in write() or read() cannot use `with connection`; nest a write()")
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
@@ -210,6 +228,7 @@ class Connection:
             self._run, self._open_errors = object(), []
             if not outer_run:
                 self._transaction = None
+                self._used_iterators |= self._iterators
             try:
                 results.append(_check_result(function(self)))
             except Exception as failure:
@@ -232,6 +251,8 @@ class Connection:
                 self._run, self._open_errors = outer_run, outer_errors
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
+                if not outer_run:
+                    self._iterators, self._used_iterators = {}, {}
                 if self._is_closed:
                     self.close()
         return results[0]
@@ -249,7 +270,35 @@ class Connection:
         if self._run:
             raise ProgrammingError(f"a function in write() or read() cannot {action}; return, or raise an exception")
 
+    @property
+    def _call_limit(self) -> float:
+        """The seconds that a call may take."""
+        return self._timeout or _DEFAULT_TIMEOUT
+
+    @property
+    def _is_in_function(self) -> bool:
+        """True while write() or read() runs its function, and so owns the transaction."""
+        return self._run is not None
+
+    @property
+    def _has_only_read(self) -> bool:
+        """True if a transaction is open or lost, and has run nothing but queries."""
+        if self._is_closed or not self._transaction:
+            return False
+        return not self._transaction.has_written and self.in_transaction
+
     # The rest is for cursors, which hold the lock.
+
+    def _iterate(self, items: Iterable[T]) -> Iterator[T]:
+        """Refuses an iterator from which an earlier run of the function in write() has taken items."""
+        iterator = iter(items)
+        if self._run and type(items) not in (list, tuple):
+            if id(iterator) in self._used_iterators:
+                raise ProgrammingError(
+                    "write() has had to call its function again, but the earlier run has used up items of this "
+                    "iterator; pass a list to executemany(), or open the file or create the iterator in the function")
+            self._iterators[id(iterator)] = iterator
+        return iterator
 
     def _put_back(self, statement: Statement) -> None:
         statements = self._statements
@@ -257,18 +306,24 @@ class Connection:
         if len(statements) > self._cache_size:
             del statements[next(iter(statements))]
 
+    def _begin_mode(self, verb: str) -> bool | None:
+        """Returns whether the BEGIN for a statement with this first word takes the lock, or None if it needs none."""
+        if self._autocommit is False:
+            if verb in _NEVER_BEGIN:
+                return None
+        elif self._autocommit is True or verb not in CHANGING_VERBS or self._isolation_level is None:
+            return None
+        return self._isolation_level in ("IMMEDIATE", "EXCLUSIVE")
+
     def _begin_for(self, verb: str, only_reads: bool = False) -> Transaction | None:
         """Begins a transaction if a statement with this first word needs one, and returns the open transaction."""
         if self._open_errors and not self._run:
             self._open_errors.clear()
         if not self._client.transaction_state():
             self._transaction = None
-            if self._autocommit is False:
-                if verb in _NEVER_BEGIN:
-                    return None
-            elif self._autocommit is True or verb not in CHANGING_VERBS or self._isolation_level is None:
+            if (takes_lock := self._begin_mode(verb)) is None:
                 return None
-            self._client.begin(self._isolation_level in ("IMMEDIATE", "EXCLUSIVE"))
+            self._client.begin(takes_lock)
         self._transaction = transaction = self._transaction or Transaction()
         transaction.has_written |= not only_reads and verb not in ("SAVEPOINT", "RELEASE", "PRAGMA")
         return transaction

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from ._errors import Error, OperationalError, Outcome, ProgrammingError
@@ -31,35 +31,22 @@ class Transaction:
     """The state of a transaction that its cursors need."""
 
     has_written = is_rolled_back = False
-    _remainders: weakref.WeakSet[_Remainder] | None = None
+    _remainders: weakref.WeakSet[Statement] | None = None
 
-    def add(self, remainder: _Remainder) -> None:
+    def add(self, remainder: Statement) -> None:
         if self._remainders is None:
             self._remainders = weakref.WeakSet()
         self._remainders.add(remainder)
+
+    def remove(self, remainder: Statement) -> None:
+        if self._remainders is not None:
+            self._remainders.discard(remainder)
 
     def abandon_queries(self) -> None:
         """Call this before a rollback, which would otherwise receive rows that no cursor returns."""
         self.is_rolled_back = True
         for remainder in list(self._remainders or ()):
-            remainder.statement.handle.reset()
-
-
-class _Remainder:
-    """A query whose rows do not fit into one fetch. It is canceled as soon as its cursor drops it."""
-
-    def __init__(self, connection: Connection, statement: Statement) -> None:
-        self.connection, self.statement = connection, statement
-
-    def __del__(self) -> None:
-        # If another call is running, the next one cancels the query.
-        if self.connection._lock.acquire(blocking=False):
-            try:
-                with contextlib.suppress(Error):
-                    self.statement.handle.reset()
-                    self.connection._put_back(self.statement)
-            finally:
-                self.connection._lock.release()
+            remainder.handle.reset()
 
 
 class Cursor:
@@ -70,10 +57,12 @@ class Cursor:
     lastrowid: int | None = None
     rowcount: int = -1
 
-    _is_closed = False
+    _is_closed = _is_in_executemany = False
     # The rows that have arrived, with the next one last.
     _rows: list[tuple[Any, ...]]
-    _remainder: _Remainder | None = None
+    # A query whose rows do not fit into one fetch. Dropping it cancels it. That runs no Python code, because Python
+    # would discard the exception of a signal handler there.
+    _remainder: Statement | None = None
     # The context in which the query has started.
     _run: object = None
     _transaction: Transaction | None = None
@@ -96,7 +85,7 @@ class Cursor:
                 self._rows, has_more, changes, self.lastrowid = self._start(statement, parameters)
                 self.description = statement.handle.description()
                 if has_more:
-                    self._remainder = _Remainder(connection, statement)
+                    self._remainder = statement
                     if self._transaction:
                         self._transaction.add(self._remainder)
             finally:
@@ -116,7 +105,8 @@ class Cursor:
                 raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
             total, has_run, has_committed = 0, False, False
             try:
-                items = iter(parameters)
+                self._is_in_executemany = True
+                items = connection._iterate(parameters)
                 connection._begin_for(statement.verb)
                 for item in items:
                     total += self._start(statement, item)[2]
@@ -130,6 +120,7 @@ class Cursor:
                     connection._note(error, may_commit=False)
                 raise
             finally:
+                self._is_in_executemany = False
                 connection._put_back(statement)
             if statement.verb in CHANGING_VERBS:
                 self.rowcount = total
@@ -194,6 +185,8 @@ class Cursor:
     def _check_open(self) -> None:
         if self._is_closed or self.connection._is_closed:
             raise ProgrammingError(f"the {'cursor' if self._is_closed else 'connection'} is closed")
+        if self._is_in_executemany:
+            raise ProgrammingError("the parameters of executemany() cannot use its own cursor; give them another one")
 
     def _clear(self) -> None:
         self._check_open()
@@ -224,7 +217,8 @@ class Cursor:
             if connection._is_interrupted:
                 raise OperationalError("interrupted")
             try:
-                rows, has_more, changes, rowid = statement.handle.start(values)
+                takes_lock = connection._begin_mode(statement.verb)
+                rows, has_more, changes, rowid = statement.handle.start(values, takes_lock)
                 while has_more and not statement.only_reads:
                     further, has_more, changes, rowid = statement.handle.fetch()
                     rows += further
@@ -256,14 +250,20 @@ class Cursor:
                 # After an error, the statement would start again.
                 self._remainder = None
                 try:
-                    self._rows, has_more, _, _ = remainder.statement.handle.fetch()
+                    self._rows, has_more, _, _ = remainder.handle.fetch()
                 except UnicodeDecodeError as cause:
                     raise _invalid_text(cause, "not committed") from None
                 self._rows.reverse()
-                self._remainder = remainder if has_more else None
+                if has_more:
+                    self._remainder = remainder
+                else:
+                    if self._transaction:
+                        self._transaction.remove(remainder)
+                    self.connection._put_back(remainder)
         return bool(self._rows)
 
 
+@Sequence.register
 class Row:
     """A row factory like sqlite3.Row: a column can be selected by its index, or by its name in any case."""
 

@@ -1,16 +1,25 @@
-"""The exceptions of DB-API."""
+"""The exceptions of DB-API. They derive from those of sqlite3, which libraries catch around a caller's connection."""
 
 import re
-from typing import Literal
+from types import SimpleNamespace
+from typing import Any, Literal, cast
+
+try:
+    import sqlite3
+except ImportError:
+    # Python can be built without this module.
+    _NAMES = """Warning Error InterfaceError DatabaseError DataError OperationalError IntegrityError InternalError
+        ProgrammingError NotSupportedError""".split()
+    sqlite3 = cast(Any, SimpleNamespace(**{name: type(name, (Exception,), {}) for name in _NAMES}))
 
 Outcome = Literal["not committed", "committed", "unknown"]
 
 
-class Warning(Exception):
+class Warning(sqlite3.Warning):
     """DB-API requires this class. Nothing raises it."""
 
 
-class Error(Exception):
+class Error(sqlite3.Error):
     """The base of all errors of this module."""
 
     outcome: Outcome = "not committed"
@@ -23,11 +32,11 @@ class Error(Exception):
     """True if nothing was committed, and the statement or transaction may succeed if you run it again."""
     is_overload: bool = False
     """True if more writes arrive than the leader can run. Pass the refusal on, and do not repeat the write at once."""
-    sqlite_errorcode: int | None = None
+    sqlite_errorcode: int | None = None  # type: ignore[assignment]
     """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
 
     @property
-    def sqlite_errorname(self) -> str | None:
+    def sqlite_errorname(self) -> str | None:  # type: ignore[override]
         """The name of `sqlite_errorcode`, such as SQLITE_CONSTRAINT_UNIQUE, or "unknown" for a code of the node."""
         if (code := self.sqlite_errorcode) is None:
             return None
@@ -36,26 +45,23 @@ class Error(Exception):
         primary = f"SQLITE_{_SQLITE_NAMES[code & 0xFF]}"
         if code <= 0xFF:
             return primary
-        # Python can be built without this module, so nothing else depends on it.
-        import sqlite3
-
         names = (name for name, value in vars(sqlite3).items() if name.startswith(primary) and value == code)
         return next(names, "unknown")
 
 
-class InterfaceError(Error):
+class InterfaceError(Error, sqlite3.InterfaceError):
     """SQLite has reported a misuse."""
 
 
-class DatabaseError(Error):
+class DatabaseError(Error, sqlite3.DatabaseError):
     """The base of the errors below. It also stands for a damaged database, or a missing permission."""
 
 
-class DataError(DatabaseError):
+class DataError(DatabaseError, sqlite3.DataError):
     """A value or a statement is too large."""
 
 
-class OperationalError(DatabaseError):
+class OperationalError(DatabaseError, sqlite3.OperationalError):
     """SQLite has rejected the statement, or the cluster could not run it."""
 
 
@@ -63,19 +69,19 @@ class SessionLostError(OperationalError):
     """A failover has ended a session that cannot renew itself. Call `Connection.reset_session`."""
 
 
-class IntegrityError(DatabaseError):
+class IntegrityError(DatabaseError, sqlite3.IntegrityError):
     """A constraint has failed."""
 
 
-class InternalError(DatabaseError):
+class InternalError(DatabaseError, sqlite3.InternalError):
     """SQLite has reported an internal error."""
 
 
-class ProgrammingError(DatabaseError):
+class ProgrammingError(DatabaseError, sqlite3.ProgrammingError):
     """An argument is invalid, or the call is not allowed in this state."""
 
 
-class NotSupportedError(DatabaseError):
+class NotSupportedError(DatabaseError, sqlite3.NotSupportedError):
     """DB-API requires this class. Nothing raises it."""
 
 

@@ -6,6 +6,7 @@ from typing import Any, Protocol
 
 from . import _library
 from ._errors import ProgrammingError
+from ._values import adapters
 
 # As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
@@ -31,6 +32,11 @@ def first_word(sql: str) -> str:
     return match[1].upper() if match else ""
 
 
+def only_reads(sql: str) -> bool:
+    """Returns whether the SQL is one SELECT or VALUES, with or without common tables."""
+    return "\0" not in sql and _library.scan(sql)[0]
+
+
 def dropped_table(sql: str) -> str | None:
     """Returns the name of the table without its quotes and schema, if the statement is DROP TABLE."""
     if not (match := _DROP_TABLE.match(sql)):
@@ -44,7 +50,7 @@ def dropped_table(sql: str) -> str | None:
 class Statement:
     """One statement. Creating it takes a round trip."""
 
-    __slots__ = "handle", "names", "only_reads", "sql", "verb"
+    __slots__ = "__weakref__", "handle", "names", "only_reads", "sql", "verb"
 
     def __init__(self, client: _library.Client, sql: str) -> None:
         if "\0" in sql:
@@ -60,12 +66,14 @@ class Statement:
         """Returns a value for each parameter of the statement."""
         if type(parameters) is not tuple:
             if type(parameters) is not list and isinstance(parameters, Mapping):
-                return tuple(_look_up(name, parameters) for name in self.names)
-            if not hasattr(parameters, "__getitem__"):
+                parameters = [_look_up(name, parameters) for name in self.names]
+            elif not hasattr(parameters, "__getitem__"):
                 raise ProgrammingError(f"parameters must be a sequence or a mapping, not {type(parameters).__name__}")
             parameters = tuple(parameters)
         if len(parameters) != len(self.names):
             raise ProgrammingError(f"the statement has {len(self.names)} parameters, but got {len(parameters)} values")
+        if adapters:
+            return tuple(adapters[type(value)](value) if type(value) in adapters else value for value in parameters)
         values: tuple[object, ...] = parameters
         return values
 

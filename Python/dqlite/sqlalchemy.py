@@ -13,14 +13,14 @@ from contextvars import ContextVar
 from typing import Any, Generic, TypeVar, cast, overload
 
 from sqlalchemy import URL, Connection, Engine, event, exc
-from sqlalchemy.dialects.sqlite.base import SQLiteDialect
+from sqlalchemy.dialects.sqlite.base import SQLiteCompiler, SQLiteDialect
 from sqlalchemy.engine.interfaces import ConnectArgsType, IsolationLevel
 from sqlalchemy.orm import InstanceState, Mapper, Session, sessionmaker
 from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
 
-from ._statement import dropped_table
+from ._statement import dropped_table, first_word, only_reads
 
 __all__ = ["Dialect", "read", "write"]
 
@@ -29,8 +29,12 @@ S = TypeVar("S", bound=Session)
 
 _OPTIONS: dict[str, Callable[[str], object]] = {
     "timeout": float, "setup": str, "cached_statements": int, "tls_certificate": str, "tls_key": str, "tls_ca": str,
-    "tls_server_name": str,
+    "tls_server_name": str, "isolation_level": str, "check_same_thread": str,
 }
+_LEVELS: list[IsolationLevel] = ["READ UNCOMMITTED", "READ COMMITTED", "SERIALIZABLE", "AUTOCOMMIT"]
+# At READ COMMITTED, these begin a transaction with the write lock. The connection itself begins one for an INSERT,
+# UPDATE, DELETE, or REPLACE, which waits for the lock in any case, and so holds it for one round trip less.
+_LOCKING_VERBS = frozenset(["ALTER", "ANALYZE", "CREATE", "DROP", "REINDEX", "SAVEPOINT"])
 # An execution option for a transaction that cannot commit a change, and so needs no savepoints.
 _COMMITS_NOTHING = "dqlite_commits_nothing"
 # As in SQLite without a shared cache, READ UNCOMMITTED can be set and read back, but has no effect.
@@ -39,6 +43,10 @@ _levels = weakref.WeakKeyDictionary[dqlite.Connection, IsolationLevel]()
 
 def _unwrap(connection: PoolProxiedConnection | dqlite.Connection) -> dqlite.Connection:
     return cast(dqlite.Connection, getattr(connection, "dbapi_connection", connection))
+
+
+def _is_autocommit(connection: dqlite.Connection) -> bool:
+    return connection.isolation_level is None or connection.autocommit is True
 
 
 def _needs_savepoints(connection: Connection) -> bool:
@@ -73,12 +81,57 @@ def _check_drop(connection: dqlite.Connection, sql: str) -> None:
                 "add setup=PRAGMA foreign_keys=OFF to the options of the URL, or else delete them first")
 
 
+def _lock_if_needed(connection: dqlite.Connection, sql: str, context: Any) -> None:
+    """Begins the transaction of READ COMMITTED, whose earlier queries have each seen the newest commit."""
+    if _levels.get(connection) != "READ COMMITTED" or _is_autocommit(connection) or connection.in_transaction:
+        return
+    verb = first_word(sql)
+    is_for_update = getattr(getattr(context, "compiled", None), "is_for_update", False)
+    if is_for_update or verb in _LOCKING_VERBS or (verb == "WITH" and not only_reads(sql)):
+        connection.execute("BEGIN IMMEDIATE")
+
+
+def _with_advice(connection: dqlite.Connection, call: Callable[..., object], *arguments: object) -> None:
+    """Makes a call. If that fails only because earlier queries have begun a transaction, the error names the remedy."""
+    has_snapshot = connection.autocommit is False and not connection._is_in_function and connection._has_only_read
+    try:
+        call(*arguments)
+    except dqlite.OperationalError as error:
+        if has_snapshot and error.is_temporary:
+            error.args = (f"{error}; this serializable transaction began with its first query, so use write(), or add "
+                          "isolation_level=READ+COMMITTED to the options of the URL",)
+        raise
+
+
+def _level_in(url: URL) -> IsolationLevel | None:
+    for name in url.normalized_query.get("isolation_level", ()):
+        if (level := name.replace("_", " ").replace("+", " ").upper()) not in _LEVELS:
+            raise exc.ArgumentError(f"isolation_level in the URL is {name}, but must be one of {', '.join(_LEVELS)}")
+        return cast(IsolationLevel, level)
+    return None
+
+
+class _Compiler(SQLiteCompiler):
+    """Notes with_for_update(), also in a subquery. SQLite has no SQL for it."""
+
+    is_for_update = False
+
+    def for_update_clause(self, select: object, **kw: object) -> str:
+        self.is_for_update = True
+        return ""
+
+
 class Dialect(SQLiteDialect):
-    """SQLite's dialect with real transactions: each begins with BEGIN DEFERRED, which takes no lock."""
+    """SQLite's dialect with real transactions.
+
+    A serializable one begins with its first statement. At READ COMMITTED, it begins when it needs the write lock.
+    """
 
     driver = "dqlite"
+    statement_compiler = _Compiler
     supports_statement_cache = True
     returns_native_bytes = True
+    _url_level: IsolationLevel | None = None
 
     @classmethod
     def import_dbapi(cls) -> Any:
@@ -102,16 +155,29 @@ class Dialect(SQLiteDialect):
             except ValueError:
                 raise exc.ArgumentError(
                     f"{name} in the URL is {' and '.join(values)}, but must be one {_OPTIONS[name].__name__}") from None
+        options.pop("isolation_level", None)
+        options.pop("check_same_thread", None)
         return [",".join(addresses), url.database], options
+
+    def on_connect_url(self, url: URL) -> Callable[[Any], object] | None:
+        # SQLAlchemy sets the level of create_engine() afterward, so that one wins.
+        self._url_level = level = _level_in(url)
+        return None if level is None else lambda connection: self.set_isolation_level(connection, level)
 
     def _get_server_version_info(self, connection: Connection) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar_one().split(".")))
 
     def get_isolation_level_values(self, dbapi_connection: Any) -> list[IsolationLevel]:
-        return ["READ UNCOMMITTED", "SERIALIZABLE", "AUTOCOMMIT"]
+        return list(_LEVELS)
 
     def get_isolation_level(self, dbapi_connection: Any) -> IsolationLevel:
-        return "READ UNCOMMITTED" if _levels.get(_unwrap(dbapi_connection)) == "READ UNCOMMITTED" else "SERIALIZABLE"
+        level = _levels.get(_unwrap(dbapi_connection), "SERIALIZABLE")
+        return "SERIALIZABLE" if level == "AUTOCOMMIT" else level
+
+    def get_default_isolation_level(self, dbapi_conn: Any) -> IsolationLevel:
+        # A connection returns to this level with each return to the pool.
+        is_from_url = _levels.get(_unwrap(dbapi_conn)) == self._url_level == "AUTOCOMMIT"
+        return "AUTOCOMMIT" if is_from_url else self.get_isolation_level(dbapi_conn)
 
     def set_isolation_level(self, dbapi_connection: Any, level: IsolationLevel) -> None:
         connection = _unwrap(dbapi_connection)
@@ -119,12 +185,16 @@ class Dialect(SQLiteDialect):
         _levels[connection] = level
 
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
-        connection = _unwrap(dbapi_conn)
-        return connection.isolation_level is None or connection.autocommit is True
+        return _is_autocommit(_unwrap(dbapi_conn))
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        _lock_if_needed(cursor.connection, statement, context)
         _check_drop(cursor.connection, statement)
-        cursor.execute(statement, parameters)
+        _with_advice(cursor.connection, cursor.execute, statement, parameters)
+
+    def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        _lock_if_needed(cursor.connection, statement, context)
+        _with_advice(cursor.connection, cursor.executemany, statement, parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, (), context)
@@ -132,15 +202,17 @@ class Dialect(SQLiteDialect):
     # Between transactions, a connection has the default mode of sqlite3, which event listeners and pings expect.
 
     def do_begin(self, dbapi_connection: PoolProxiedConnection) -> None:
-        if not self.detect_autocommit_setting(dbapi_connection):
-            _unwrap(dbapi_connection).autocommit = False
+        connection = _unwrap(dbapi_connection)
+        if not _is_autocommit(connection) and _levels.get(connection) != "READ COMMITTED":
+            connection.autocommit = False
 
     def do_commit(self, dbapi_connection: PoolProxiedConnection) -> None:
+        connection = _unwrap(dbapi_connection)
         try:
-            dbapi_connection.commit()
+            _with_advice(connection, connection.commit)
         finally:
             # SQLite keeps the transaction after a failed COMMIT, but SQLAlchemy takes it for ended.
-            if not _unwrap(dbapi_connection)._run:
+            if not connection._is_in_function:
                 self.do_rollback(dbapi_connection)
 
     def do_rollback(self, dbapi_connection: PoolProxiedConnection) -> None:
@@ -168,7 +240,7 @@ class Dialect(SQLiteDialect):
             return is_lost
         raw = _unwrap(connection)
         # A running write() or read() still needs its connection.
-        return not raw._run and (is_lost or raw._is_closed)
+        return not raw._is_in_function and (is_lost or raw._is_closed)
 
 
 @overload
@@ -293,7 +365,7 @@ class _Transaction(Generic[T]):
 
     def run_on(self, connection: Connection) -> T:
         raw = _unwrap(connection.connection)
-        self.timeout = raw.timeout
+        self.timeout = raw._call_limit
         root = connection.get_transaction() or connection.begin()
         # A listener may have run BEGIN.
         raw.rollback()

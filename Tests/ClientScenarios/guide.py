@@ -1,4 +1,6 @@
-"""Kills the leader, or transfers its leadership, before each request of the function `sell` in docs/clients.md.
+"""Kills, transfers, or cuts off the leader before each request of the function `sell` in docs/clients.md.
+
+Further programs take the number of their sale from an earlier rowid, an earlier count, or an iterator.
 
 Usage: guide.py DQLITE [--full] [c=PREFIX] [go=go] [python=INTERPRETER]
 
@@ -14,6 +16,9 @@ import itertools
 import os
 import pathlib
 import re
+import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -45,6 +50,52 @@ connection = dqlite.connect(sys.argv[2], sys.argv[3], timeout=60)
 connection.execute("SELECT 1").fetchall()
 input("ready\\n")
 print(sell(connection, 1, 1))
+"""
+
+# After EARLIER, the first sale has the number 1. The rowid or the count of a lost attempt would give it another one.
+EARLIER = "CREATE TABLE IF NOT EXISTS mark (x); REPLACE INTO mark (rowid) VALUES (6), (7), (8)"
+TAKE = "UPDATE item SET stock = stock - 1"
+SALES = {
+    "rowid": f"INSERT INTO sale VALUES (last_insert_rowid() - 7, 1); {TAKE}",
+    "count": f"INSERT INTO sale VALUES (changes() * total_changes() - 8, 1); {TAKE}",
+}
+
+COUNTS_IN_C = r"""
+#include <dqlite-client.h>
+#include <stdio.h>
+static int sell(dqlite_client *client, void *sql) { return dqlite_client_exec(client, sql); }
+int main(int argc, char **argv) {
+    dqlite_client *client;
+    int status = dqlite_client_open(argv[argc - 2], argv[argc - 1], &client);
+    if (!status) status = dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 60000);
+    if (!status) status = dqlite_client_set_session_setup(client, "");
+    if (!status) status = dqlite_client_exec(client, argv[1]);
+    if (!status) puts("ready"), fflush(stdout), getchar();
+    if (!status) status = argv[2][0] == 'B' ? sell(client, argv[2]) : dqlite_client_write(client, sell, argv[2]);
+    return puts(status ? dqlite_client_error_message(client) : "-") < 0;
+}
+"""
+
+COUNTS_IN_PYTHON = """
+import dqlite, sys
+_, earlier, sql, _, address, database = sys.argv
+connection = dqlite.connect(address, database, timeout=60)
+connection.executescript(earlier)
+input("ready\\n")
+connection.executescript(sql) if sql.startswith("BEGIN") else connection.write(lambda c: c.executescript(sql))
+print("-")
+"""
+
+ITERATOR_IN_PYTHON = f"""
+import dqlite
+def sell(connection, *row):
+    def write(rows):
+        connection.write(lambda c: c.executemany("INSERT INTO sale VALUES (?, ?)", rows).execute({TAKE!r}))
+    try:
+        write(iter([row]))
+    except dqlite.ProgrammingError:
+        write([row])
+    return "-"
 """
 
 # go-dqlite always connects to the address that the leader advertises.
@@ -81,11 +132,20 @@ def example(name):
     return code
 
 
+def with_counts(*command):
+    """Returns programs that send their sale in a callback, and as a plain call."""
+    return {
+        f"{name}-{form}": [*command, EARLIER, sql]
+        for name, sale in SALES.items() for form, sql in [("write", sale), ("plain", f"BEGIN; {sale}; COMMIT")]}
+
+
 def build(language, tool):
     """Returns the commands of a language's programs, by their names."""
     if language == "python":
         pathlib.Path("sell.py").write_text(example("sell.py") + MAIN_IN_PYTHON)
-        return {"python": [tool, "sell.py"]}
+        return {
+            "python": [tool, "sell.py"], "iterator": [tool, "-c", ITERATOR_IN_PYTHON + MAIN_IN_PYTHON],
+            **{f"python-{name}": command for name, command in with_counts(tool, "-c", COUNTS_IN_PYTHON).items()}}
     if language == "go":
         pathlib.Path("sell.go").write_text(example("sell.go"))
         pathlib.Path("main.go").write_text(MAIN_IN_GO)
@@ -94,9 +154,18 @@ def build(language, tool):
         return {"go": ["./in-go"]}
     code = example("sell.c")
     pathlib.Path("sell.c").write_text(code + MAIN_IN_C % tuple(re.findall(r"; +// ([A-Z].*)", code)))
-    subprocess.run(["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{tool}/include", "sell.c",
-                    f"{tool}/lib/libdqlite-client.a", "-lprotobuf-c", "-o", "in-c"], check=True)
-    return {"c": ["./in-c"], "session": ["./in-c", "--session"]}
+    pathlib.Path("counts.c").write_text(COUNTS_IN_C)
+    for name in "sell", "counts":
+        subprocess.run(["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{tool}/include", f"{name}.c",
+                        f"{tool}/lib/libdqlite-client.a", "-lprotobuf-c", "-o", name], check=True)
+    return {"c": ["./sell"], "session": ["./sell", "--session"], **with_counts("./counts")}
+
+
+def leads(node):
+    """Asks a node for the leader, in the dqlite encoding."""
+    with socket.create_connection(("127.0.0.1", node.port), PATIENCE) as connection:
+        connection.sendall(struct.pack("<QIB3xQ", 1, 1, 0, 0))
+        return node.address.encode() in connection.recv(1024)
 
 
 class Trial:
@@ -146,6 +215,8 @@ class Trial:
             held = [name for name, (link, _) in running.items() if link.held]
             if fault == "kill":
                 leader.kill()
+            elif fault == "partition":
+                self.cut_off(leader, [link for link, _ in running.values()])
             else:
                 # An election can make a transfer fail.
                 wait_until(lambda: self.command("transfer").returncode == 0)
@@ -158,6 +229,23 @@ class Trial:
         if fault == "kill":
             leader.start()
         return held
+
+    def cut_off(self, leader, links):
+        """Lets the leader run the held requests, and tell its clients that it has lost them. No entry leaves it."""
+        others = [node for node in self.nodes if node is not leader]
+        for node in others:
+            node.send_signal(signal.SIGSTOP)
+        for link in links:
+            link.release()
+        wait_until(lambda: not leads(leader))
+        # This drops what has arrived in their sockets.
+        for node in others:
+            node.kill()
+        leader.send_signal(signal.SIGSTOP)
+        for node in others:
+            node.start(waits=False)
+        self.find_leader()
+        leader.send_signal(signal.SIGCONT)
 
     def judge(self, name, answer, has_rival):
         sales = [row.split(",") for row in self.sql(name, "SELECT number, stock FROM sale, item ORDER BY sale.rowid")]
@@ -178,7 +266,7 @@ def main(dqlite, *arguments):
             joins = ["--join", nodes[0].address] if node is not nodes[0] else []
             node.start("--election-timeout", "800ms", "--heartbeat-interval", "50ms", *joins)
         trial = Trial(nodes, programs)
-        for fault in "kill", "transfer":
+        for fault in "kill", "transfer", "partition":
             if "--full" not in arguments:
                 assert trial.run(fault, b"COMMIT", 0) == list(programs)
                 print(f"{fault} before the commit: {', '.join(programs)}")

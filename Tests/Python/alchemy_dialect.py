@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import socket
+import tempfile
 import threading
 import unittest
 
@@ -147,6 +148,106 @@ class Transactions(WithNode):
             add(connection, "a")
         write(engine, lambda session: add(session, "b"))
         self.expect("b")
+
+
+class ReadCommitted(WithNode):
+    def setUp(self):
+        super().setUp()
+        self.serializable = self.engine
+        self.url += "&isolation_level=READ+COMMITTED&check_same_thread=false"
+        self.engine, self.impatient = self.create(), dqlite.connect(link.address, "notes", timeout=0)
+        self.addCleanup(self.impatient.close)
+
+    def is_locked(self):
+        try:
+            return self.impatient.write(lambda _: False)
+        except dqlite.OperationalError as error:
+            self.assertEqual(error.sqlite_errorname, "SQLITE_BUSY")
+            return True
+
+    def test_a_session_sees_what_it_sees_on_sqlite3(self):
+        def run(engine):
+            with Session(engine) as session, Session(engine) as other:
+                session.add(note := Note(body="a"))
+                session.commit()
+                seen = [note.body]
+                other.get(Note, note.id).body = "b"
+                other.commit()
+                session.refresh(note)
+                seen.append(note.body)
+                link.cut()
+                seen.append(session.scalar(select(Note.body)))
+                # Kombu does this.
+                session.execute(text("BEGIN IMMEDIATE TRANSACTION"))
+                note.body += "c"
+                session.commit()
+                return seen + [other.scalar(select(Note.body))]
+
+        with tempfile.TemporaryDirectory() as folder:
+            Base.metadata.create_all(plain := create_engine(f"sqlite:///{folder}/notes"))
+            self.assertEqual(run(self.engine), run(plain))
+            plain.dispose()
+
+    def test_only_these_statements_take_the_lock(self):
+        locked = select(Note.id).with_for_update()
+        self.other.execute("INSERT INTO note VALUES (1, 'a', NULL)")
+        for locks, call in 2 * [
+            (False, lambda s: s.get(Note, 1)),
+            (False, lambda s: s.execute(text("WITH v AS (SELECT 1) SELECT * FROM v"))),
+            (False, lambda s: inspect(s.connection()).get_columns("note")),
+            (True, lambda s: s.get(Note, 1, with_for_update=True)),
+            (True, lambda s: s.query(Note).with_for_update().all()),
+            (True, lambda s: s.execute(select(locked.subquery()))),
+            (True, lambda s: s.begin_nested() and s.get(Note, 1)),
+            (True, lambda s: s.execute(text("CREATE TABLE draft (x)"))),
+            (True, lambda s: s.execute(text("CREATE TABLE IF NOT EXISTS note (x)"))),
+            (True, lambda s: s.execute(text("WITH v AS (SELECT 1) DELETE FROM note"))),
+            (True, lambda s: s.execute(text("WITH v AS (SELECT :x) DELETE FROM note"), [{"x": 1}, {"x": 2}])),
+            (True, lambda s: add(s, "b")),
+        ]:
+            with Session(self.engine) as session:
+                call(session)
+                self.assertEqual(self.is_locked(), locks, call)
+        self.expect("a")
+
+    def test_write_and_read_stay_serializable(self):
+        def query(session):
+            before = session.scalars(select(Note.body).with_for_update()).all()
+            self.other.execute("INSERT INTO note (body) VALUES ('a')")
+            return before, session.scalars(select(Note.body)).all()
+
+        self.assertEqual(read(self.engine, query), ([], []))
+        self.assertTrue(write(self.engine, lambda session: session.get(Note, 1) and self.is_locked()))
+
+    def test_each_way_to_set_the_level(self):
+        def level_after(engine, other):
+            engine.connect().execution_options(isolation_level=other).close()
+            with engine.connect() as connection:
+                add(connection, str(next(numbers)))
+                return connection.get_isolation_level(), self.is_locked()
+
+        self.assertEqual(level_after(self.engine, "AUTOCOMMIT"), ("READ COMMITTED", True))
+        self.assertEqual(level_after(self.serializable, "READ COMMITTED"), ("SERIALIZABLE", True))
+        self.assertEqual(level_after(self.create(isolation_level="SERIALIZABLE"), "AUTOCOMMIT"), ("SERIALIZABLE", True))
+        self.url = self.url.replace("READ+COMMITTED", "autocommit")
+        self.assertFalse(level_after(self.create(), "SERIALIZABLE")[1])
+        self.url = self.url.replace("autocommit", "SNAPSHOT")
+        self.assertRaisesRegex(exc.ArgumentError, "must be one of", self.create)
+
+    def test_errors_of_a_snapshot_name_the_level(self):
+        def conflict():
+            self.other.execute("REPLACE INTO note VALUES (1, 'a', NULL)")
+
+        for event_, call in (conflict, lambda s: add(s, "b")), (link.cut, Session.commit):
+            with Session(self.serializable) as session:
+                session.get(Note, 1)
+                event_()
+                self.assertRaisesRegex(exc.OperationalError, r"isolation_level=READ\+COMMITTED", call, session)
+        with Session(self.serializable) as session, self.assertRaises(exc.OperationalError) as caught:
+            add(session, "b")
+            link.cut()
+            session.commit()
+        self.assertNotIn("isolation_level", str(caught.exception))
 
 
 class Drops(WithNode):

@@ -48,9 +48,15 @@ def results(url):
 
 
 def compare(address):
-    # sqlite3 does not enforce foreign keys either, and some tables of the suite have invalid ones.
-    url = f"sqlite+dqlite://{address}/suite?timeout=60&setup=PRAGMA+foreign_keys%3DOFF"
-    expected, actual = results("sqlite://"), results(url)
+    expected = results("sqlite://")
+    for database, level in ("default", ""), ("committed", "&isolation_level=READ+COMMITTED"):
+        # sqlite3 does not enforce foreign keys either, and some tables of the suite have invalid ones.
+        url = f"sqlite+dqlite://{address}/{database}?timeout=60&setup=PRAGMA+foreign_keys%3DOFF{level}"
+        print(url)
+        judge(expected, results(url))
+
+
+def judge(expected, actual):
     passing = [name for name, report in expected.items() if report is None]
     assert len(passing) > 1000, f"only {len(passing)} tests pass with sqlite3"
     excused, faults = collections.defaultdict(list), []

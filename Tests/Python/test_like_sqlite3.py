@@ -1,11 +1,15 @@
 """Makes the same calls with dqlite and with sqlite3, and compares everything that a program can see."""
 
 import array
+import collections.abc
 import datetime
+import enum
 import os
 import pickle
 import random
 import sqlite3
+import subprocess
+import sys
 
 import dqlite
 from support import IS_FULL_SIZE, NodeTest
@@ -112,6 +116,42 @@ class LikeSQLite3(NodeTest):
             "'SELECT ?', range(1)", "b'SELECT 1'", "None", r"'SELECT 1\0'", "\"SELECT CAST(x'ff' AS TEXT)\"",
         ])
 
+    def test_adapters(self):
+        class Point:
+            pass
+
+        class Origin(Point):
+            pass
+
+        class NotATime(datetime.datetime):
+            __eq__ = lambda *_: False  # noqa: E731
+
+        size = enum.IntEnum("Size", "SMALL")
+        for module in dqlite, sqlite3:
+            module.register_adapter(Point, lambda _: "0;0")
+            module.register_adapter(size, lambda value: value.name)
+            module.register_adapter(complex, lambda value: 1 / value.real)
+        NAMES.update(Point=Point, Origin=Origin, Size=size, NotATime=NotATime)
+        self.compare([
+            "k.execute('SELECT ?, ?, ?', [Point(), Size.SMALL, 1])", "k.execute('SELECT :p', {'p': Point()})",
+            "k.execute('SELECT ?', [Origin()])", "k.execute('SELECT ?', [NotATime(1, 1, 1)])",
+            "k.executemany('INSERT INTO tag VALUES (?)', [[Point()], [2 + 0j]])",
+        ], check_same_thread=False)
+        self.assertRaises(ZeroDivisionError, self.connect().execute, "SELECT ?", [0j])
+
+    def test_a_loop_that_reads_and_writes(self):
+        # The values need more than 64 MiB while they wait.
+        wide = f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 8000) SELECT i{', 0' * 99} FROM n"
+        self.compare([
+            f"k.execute({wide!r}).fetchone()[0]", "c.execute('INSERT INTO tag VALUES (1)')", "c.commit()",
+            "sum(row[0] for row in k)",
+        ])
+
+    def test_none_keeps_its_references(self):
+        # Python 3.11 ends the process if this object loses its last reference.
+        nulls = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT NULL FROM n"
+        self.compare([f"sum(row == (None,) for row in k.execute({nulls!r}))"])
+
     def test_sql_without_a_statement(self):
         # After an error of SQLite, some versions of sqlite3 raise that again for such SQL. So it is not a random call.
         self.compare(["k.execute('')", "k.execute(' ; -- nothing')", "k.execute('', {'a': 1})", "k.execute('', [1])"])
@@ -127,6 +167,8 @@ class LikeSQLite3(NodeTest):
             "k.executemany('SELECT ?', [[1]])", "k.executemany('INSERT INTO tag VALUES (?)', 1)",
             "k.executemany('INSERT INTO tag VALUES (?)', ([1 / n] for n in (4, 2, 0)))",
             "k.executemany('INSERT INTO tag VALUES (?)', c.execute('VALUES (7), (8)'))",
+            "k.executemany('INSERT INTO tag VALUES (?)', (row for row in k.execute('VALUES (9), (10)')))",
+            "type(c.cursor(type('Own', (type(k),), {}))).__name__",
             "setattr(c, 'isolation_level', 'other')", "setattr(c, 'isolation_level', 1)",
             "setattr(k, 'row_factory', lambda k, row: list(row))", "k.execute('SELECT 1')",
             "k.close()", "k.fetchone()", "k.execute('SELECT 1')",
@@ -146,6 +188,7 @@ class LikeSQLite3(NodeTest):
             connection.row_factory = module.Row
             row, other = (connection.execute("SELECT 1 AS one, 'b' AS Two").fetchone() for _ in range(2))
             seen.append([dict(row), row["TWO"], row[-1], row[:1], len(row), [*row], row == other, len({row, other})])
+            self.assertIsInstance(row, collections.abc.Sequence)
             self.assertRaises(IndexError, row.__getitem__, "three")
             cursor = connection.execute("VALUES (1), (2)")
             connection.close()
@@ -156,6 +199,11 @@ class LikeSQLite3(NodeTest):
 
     def test_exceptions_have_the_same_bases(self):
         for name in [name for name in dir(sqlite3) if name.endswith("Error")] + ["Warning"]:
-            self.assertEqual(*([base.__name__ for base in getattr(m, name).__mro__] for m in (dqlite, sqlite3)))
+            ours, plain = getattr(dqlite, name), getattr(sqlite3, name)
+            self.assertEqual([base.__name__ for base in ours.__mro__ if base.__module__ != "sqlite3"],
+                             [base.__name__ for base in plain.__mro__])
+            self.assertTrue(issubclass(ours, plain), name)
+        without = "import sys; sys.modules['sqlite3'] = None; import dqlite; raise dqlite.DataError('raised')"
+        self.assertIn(b"DataError: raised", subprocess.run([sys.executable, "-c", without], capture_output=True).stderr)
         error = self.fails(dqlite.OperationalError, "committed", self.connect().executescript, "CREATE TABLE t (x); oh")
         self.assertEqual(pickle.loads(pickle.dumps(error)).outcome, "committed")

@@ -1,16 +1,18 @@
 """Signals, threads, and fork()."""
 
+import contextlib
 import itertools
 import os
 import signal
 import subprocess
 import sys
 import threading
+import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 import dqlite
-from support import ENDLESS, PATIENCE, NodeTest, wait_until
+from support import ENDLESS, IS_FULL_SIZE, PATIENCE, NodeTest, wait_until
 
 INSERT = "INSERT INTO t VALUES (?)"
 
@@ -84,6 +86,72 @@ class Processes(NodeTest):
             connection.rollback()
             other.write(count_up)
         self.assertGreater(due, 10)
+
+    @contextlib.contextmanager
+    def signal_during(self, text, handler):
+        """Sends a signal while the link holds the next request with this text, and lets the request go on at once."""
+        def send():
+            wait_until(lambda: self.link.held, pause=0.001)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            self.link.release()
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
+        self.link.hold(text)
+        with ThreadPoolExecutor() as pool:
+            pool.submit(send)
+            yield
+
+    def test_a_signal_is_handled_after_a_short_call(self):
+        def handler(*_):
+            waits.append(time.monotonic() - start)
+            with contextlib.suppress(dqlite.ProgrammingError):
+                connection.commit()
+                raise SystemExit
+
+        connection, waits = self.connect_with_table(), []
+        # A busy machine can make the call a long one.
+        while not waits or waits[-1] >= 0.5:
+            connection.execute("DELETE FROM t").execute(INSERT, [1])
+            with contextlib.suppress(SystemExit), self.signal_during(b"INSERT", handler):
+                start = time.monotonic()
+                connection.execute(INSERT, [2])
+            connection.rollback()
+        self.assertEqual(self.stored(), [1, 2])
+
+    def test_a_handler_between_begin_and_the_statement_commits_nothing(self):
+        def handler(*_):
+            with contextlib.suppress(dqlite.ProgrammingError):
+                connection.rollback()
+
+        connection = self.connect_with_table()
+        with self.signal_during(b"BEGIN", handler):
+            connection.execute(INSERT, [1])
+        connection.rollback()
+        self.assertEqual(self.stored(), [])
+
+    def test_dropping_a_query_runs_no_code_that_would_swallow_a_signal(self):
+        cursor, calls = self.connect().execute(ENDLESS.replace("max(i)", "i, zeroblob(1000)")), []
+        sys.setprofile(lambda frame, event, _: calls.append(frame.f_code.co_name) if event == "call" else None)
+        del cursor
+        sys.setprofile(None)
+        self.assertEqual(calls, [])
+
+    def test_a_slow_handler_costs_no_transaction(self):
+        """The call waits in the same way for a thread that keeps the GIL."""
+        def handler(*_):
+            sent = sum(map(len, self.link.requests))
+            if IS_FULL_SIZE:
+                time.sleep(4)
+            wait_until(lambda: sum(map(len, self.link.requests)) > sent, PATIENCE)
+            connection.interrupt()
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
+        connection = self.connect_with_table()
+        connection.execute(INSERT, [1])
+        self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGUSR1))
+        self.assertRaisesRegex(dqlite.OperationalError, "interrupted", connection.execute, ENDLESS)
+        connection.commit()
+        self.assertEqual(self.stored(), [1])
 
     def test_a_handler_that_returns_lets_the_call_continue(self):
         def release(*_):

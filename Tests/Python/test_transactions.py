@@ -85,10 +85,24 @@ class Outcomes(NodeTest):
         self.fails(dqlite.OperationalError, "not committed", connection.execute, ENDLESS)
         self.assertFalse(connection.in_transaction)
 
+    def test_a_timeout_of_zero_does_not_wait_for_the_lock(self):
+        holder, connection = self.connect_with_table(), self.connect(timeout=0)
+        holder.execute(INSERT, [1])
+        for call in lambda: connection.write(self.fail), lambda: connection.execute(INSERT, [2]):
+            error = self.fails(dqlite.OperationalError, "not committed", call)
+            self.assertEqual(error.sqlite_errorname, "SQLITE_BUSY")
+            self.assertNotIn("timeout", str(error))
+        holder.commit()
+        with connection:
+            connection.execute(INSERT, [2])
+        self.assertEqual(self.stored(), [1, 2])
+        self.assertRaises(ValueError, setattr, connection, "timeout", 1)
+        self.assertRaises(ValueError, setattr, holder, "timeout", 0)
+
     def test_bad_arguments(self):
         for arguments in ("", "shop"), ([], "shop"), ("127.0.0.1", "shop"), (self.link.address, ""):
             self.fails(dqlite.ProgrammingError, "not committed", dqlite.connect, *arguments)
-        for options in {"timeout": 0}, {"timeout": float("nan")}, {"autocommit": 2}, {"cached_statements": -1}:
+        for options in {"timeout": -1}, {"timeout": float("nan")}, {"autocommit": 2}, {"cached_statements": -1}:
             self.assertRaises(ValueError, self.connect, **options)
         self.assertRaises(dqlite.ProgrammingError, self.connect, tls_ca="ca.crt")
         self.assertRaisesRegex(dqlite.OperationalError, "in the setup", self.connect(setup="oh").execute, "SELECT 1")
@@ -176,6 +190,7 @@ class Functions(NodeTest):
         for misuse in [
             dqlite.Connection.commit, dqlite.Connection.rollback, dqlite.Connection.reset_session, coroutine, generator,
             lambda c: c.execute("COMMIT"), lambda c: c.executescript("SELECT 1; END"), lambda c: outside.fetchone(),
+            dqlite.Connection.__enter__,
         ]:
             with self.subTest(misuse), self.assertRaises(dqlite.ProgrammingError):
                 connection.write(lambda c, misuse=misuse: c.execute(INSERT, [1]) and misuse(c))

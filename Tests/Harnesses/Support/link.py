@@ -48,6 +48,10 @@ class Link:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
 
+    def hold(self, text: bytes) -> None:
+        """Sets `holds`, also after an earlier `release`."""
+        self._released, self.skips, self.held, self.holds = threading.Event(), 0, 0, text
+
     def release(self) -> None:
         self.holds = None
         self._released.set()
