@@ -163,9 +163,10 @@ def build(language, tool):
 
 def leads(node):
     """Asks a node for the leader, in the dqlite encoding."""
-    with socket.create_connection(("127.0.0.1", node.port), PATIENCE) as connection:
-        connection.sendall(struct.pack("<QIB3xQ", 1, 1, 0, 0))
-        return node.address.encode() in connection.recv(1024)
+    with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", node.port), PATIENCE) as link:
+        link.sendall(struct.pack("<QIB3xQ", 1, 1, 0, 0))
+        return node.address.encode() in link.recv(1024)
+    return False
 
 
 class Trial:
@@ -244,7 +245,7 @@ class Trial:
         leader.send_signal(signal.SIGSTOP)
         for node in others:
             node.start(waits=False)
-        self.find_leader()
+        wait_until(lambda: any(map(leads, others)))
         leader.send_signal(signal.SIGCONT)
 
     def judge(self, name, answer, has_rival):

@@ -23,7 +23,9 @@
 // certainly not committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that
 // response. It never repeats a write whose outcome stays unknown, a statement in a transaction, a query that has
 // returned a row, or a write that the node has refused in an overload. dqlite_client_write() and dqlite_client_read()
-// repeat whole transactions.
+// repeat whole transactions. Each repetition starts from the last rowid and the counts of changes before the call. So
+// does the next call after a temporary error, or after the rollback of a transaction that has had one. In SQL, that
+// needs nodes of 0.8.0 or later.
 //
 // Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
 #ifndef DQLITE_CLIENT_H
@@ -187,7 +189,8 @@ DQLITE_CLIENT_API void dqlite_client_interrupt(dqlite_client *client);
 // client.
 typedef int dqlite_client_interrupt_hook(void *context);
 // Sets a hook that runs on the calling thread while a call waits: after each signal, and every 100 ms. A binding can
-// run the signal handlers of its language there, so that Ctrl-C stops a call. If `hook` is NULL, there is none.
+// run the signal handlers of its language there, so that Ctrl-C stops a call. Heartbeats continue while it runs. If
+// `hook` is NULL, there is none.
 DQLITE_CLIENT_API void
 dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_hook *hook, void *context);
 
