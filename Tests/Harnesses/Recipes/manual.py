@@ -127,9 +127,18 @@ class Site:
         (self.folder / "hosts.new").write_text("\n".join(addresses))
         (self.folder / "hosts.new").replace(self.folder / "hosts" / name)
 
+    @contextlib.contextmanager
+    def caching(self, name: str) -> Iterator[None]:
+        """Lets DNS keep each answer for a name for 30 seconds, beginning with the current one."""
+        shutil.copy(self.folder / f"hosts/{name}", self.folder / f"hosts/{name}.answer")
+        (flag := self.folder / f"hosts/{name}.cached").touch()
+        yield
+        flag.unlink()
+
     def follow(self, script: str, **programs: Callable[[list[str]], object]) -> None:
         """Runs commands of the manual in bash, which passes the calls of the given programs to their functions."""
-        call = 'call() { echo "${*@Q}"; read -r status; return "$status"; }\n'
+        # A program whose last argument is "-" finds its input in a file of that name.
+        call = 'exec 3<&0; call() { [ "${*: -1}" != - ] || cat >./-; echo "${*@Q}"; read -r s <&3; return "$s"; }\n'
         functions = "".join(f'{name}() {{ call {name} "$@"; }}\n' for name in programs)
         failure = Failure(script)
         with subprocess.Popen(
