@@ -34,6 +34,35 @@ static inline int dqlite_sqlite3_load_extension(sqlite3 *connection, const char 
 #endif
 }
 
+// Returns whether `PRAGMA foreign_keys = value` asks for OFF in vain. SQLite reads a boolean in a URI in the same way.
+static inline int dqlite_sqlite3_keeps_foreign_keys(sqlite3 *connection, const char *value) {
+    int is_on = 0;
+    sqlite3_db_config(connection, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &is_on);
+    if (!is_on || sqlite3_get_autocommit(connection)) return 0;
+    const char *parameter[] = {"value", value};
+    const char *name = sqlite3_create_filename("", "", "", 1, parameter);
+    int asks_for_on = sqlite3_uri_boolean(name, "value", 0);
+    sqlite3_free_filename((char *)name);
+    return !asks_for_on;
+}
+
+typedef void dqlite_update_hook(void *, int, const char *, const char *, sqlite3_int64);
+typedef void dqlite_preupdate_hook(void *, sqlite3 *, int, const char *, const char *, sqlite3_int64, sqlite3_int64);
+
+// Calls one of the hooks for each changed row. Only the second sees tables WITHOUT ROWID, but some builds lack it.
+static inline void dqlite_sqlite3_watch_rows(
+    sqlite3 *connection, dqlite_update_hook *after, dqlite_preupdate_hook *before, void *context) {
+#ifndef __APPLE__
+    extern void *sqlite3_preupdate_hook(sqlite3 *, dqlite_preupdate_hook *, void *) __attribute__((weak));
+    if (sqlite3_preupdate_hook) {
+        sqlite3_preupdate_hook(connection, before, context);
+        return;
+    }
+#endif
+    (void)before;
+    sqlite3_update_hook(connection, after, context);
+}
+
 // Returns how many bytes of its stack the calling thread uses, compared to the outermost of its calls to this function.
 static inline size_t dqlite_stack_depth(void) {
     static _Thread_local uintptr_t outermost;

@@ -33,17 +33,23 @@ extension Engine {
         for database in databases { database.stepDown() }
     }
 
-    /// Prepares a leadership transfer. Stops admitting transactions, gives open ones a quarter of `limit` to end, rolls
-    /// back the others, and waits until everything that was committed on overlays is applied. After the transfer, call
-    /// ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the engine.
+    /// Prepares a leadership transfer (rule 30). Stops admitting transactions, gives open ones at least a quarter of
+    /// `limit` to end, rolls back the others, and waits until everything that was committed on overlays is applied.
+    /// After the transfer, call ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the
+    /// engine.
     ///
     /// - Returns: `true` if all writes finished in time.
     package func pause(atMost limit: Duration) -> Bool {
         let start = Instant.now
+        // A deferred transaction can wait for the write lock behind others, so the lane must still run those.
+        for database in self.openDatabases { database.closeAdmission() }
+        _ = self.wait(until: start + limit / 4) { !$0.hasAdmittedTransaction }
+        _ = self.wait(until: start + limit) { !$0.hasAdmittedWaiter }
+        let middle = Instant.now
         for database in self.openDatabases { database.pause() }
-        _ = self.wait(until: start + limit / 4) { !$0.hasOpenTransaction }
+        _ = self.wait(until: middle + limit / 4) { !$0.hasActiveWriter }
         self.beginPause()
-        return self.wait(until: start + limit, for: \.isIdle)
+        return self.wait(until: middle + limit, for: \.isIdle)
     }
 
     /// Returns `true` if a condition holds for each database before `end`.

@@ -110,6 +110,7 @@ var clusterChecks = []check{
 		}
 		equal(t, "count", t.scalar(db, "SELECT count(*) FROM entry WHERE note = 'after a transfer'"), int64(4))
 	}},
+	{"planned changes of the leader fail no short transaction", (*T).changeAsPlanned},
 	{"a leadership transfer interrupts a transaction", func(t *T) {
 		t.interrupted("interrupted by a transfer", func() {
 			leader, c := t.leader()

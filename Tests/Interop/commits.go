@@ -107,6 +107,68 @@ var commitChecks = []check{
 		defer db.Close()
 		equal(t, "books", t.scalar(db, "SELECT count(*) FROM book"), int64(1))
 	}},
+	{"a connection begins its next transaction after a failed COMMIT", func(t *T) {
+		conn, done := t.refusedCommit("BEGIN")
+		defer done()
+		tx, err := conn.BeginTx(t.context(), nil)
+		t.must(err)
+		t.exec(tx, "INSERT INTO author VALUES (7)")
+		t.must(tx.Commit())
+		equal(t, "books", t.scalar(conn, "SELECT count(*) FROM book"), int64(0))
+	}},
+	{"a pool keeps its settings after a failed script", func(t *T) {
+		const inTransaction = "BEGIN; ALTER TABLE shelf ADD name; COMMIT"
+		for _, c := range []struct {
+			script, refused string
+			rollsBack       bool
+		}{
+			{inTransaction, "", false},
+			{inTransaction, "", true},
+			{inTransaction, "SELECT 1", true},
+			{inTransaction, "DELETE FROM shelf", false},
+			{"SAVEPOINT m; ALTER TABLE shelf ADD name; RELEASE m", "ROLLBACK TO m; RELEASE m", false},
+		} {
+			db := t.shelves()
+			t.exec(db, "PRAGMA foreign_keys = OFF")
+			_, err := db.Exec(c.script)
+			t.fails(c.script, err, 1, "duplicate column name")
+			if c.refused != "" {
+				_, err := db.Exec(c.refused)
+				t.fails(c.refused, err, 516, "send ROLLBACK or BEGIN")
+			}
+			if c.rollsBack {
+				t.exec(db, "ROLLBACK")
+			}
+			t.exec(db, "BEGIN;"+rebuildShelves+"COMMIT")
+			equal(t, c.script+" "+c.refused, t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
+			db.Close()
+		}
+	}},
+	{"a migration that turns foreign keys off too late loses no row", func(t *T) {
+		db := t.shelves()
+		defer db.Close()
+		tx, err := db.Begin()
+		t.must(err)
+		_, err = tx.Exec("PRAGMA foreign_keys = OFF;" + rebuildShelves)
+		t.fails("rebuild", err, 787, "before BEGIN")
+		t.must(tx.Rollback())
+		equal(t, "jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
+	}},
+}
+
+const rebuildShelves = `
+	CREATE TABLE s2 (id INTEGER PRIMARY KEY, name NOT NULL); INSERT INTO s2 SELECT * FROM shelf;
+	DROP TABLE shelf; ALTER TABLE s2 RENAME TO shelf;`
+
+// shelves returns a pool with one connection, and one jar that a foreign key deletes with its shelf.
+func (t *T) shelves() *sql.DB {
+	db := t.open("commits.db")
+	db.SetMaxOpenConns(1)
+	t.exec(db, `
+		DROP TABLE IF EXISTS jar; DROP TABLE IF EXISTS shelf;
+		CREATE TABLE shelf (id INTEGER PRIMARY KEY, name); CREATE TABLE jar (shelf REFERENCES shelf ON DELETE CASCADE);
+		INSERT INTO shelf VALUES (1, 'top'); INSERT INTO jar VALUES (1)`)
+	return db
 }
 
 // library returns a pool for empty tables, of which one has a deferred key and one has an immediate key.

@@ -82,8 +82,9 @@ final class Database: AlarmTarget {
         /// The term in which this node is the leader, or `nil` if it is not the leader.
         var term: Term?
         var hasOverlay = false
-        /// Whether new transactions have to wait, because a leadership transfer is in progress.
+        /// Whether new transactions have to wait in the lane, because a leadership transfer is in progress.
         var isPaused = false
+        var admission = Admission()
         /// Increases when an overlay begins and when it is discarded.
         var generation: UInt64 = 0
         /// The number of proposed entries whose outcome is not known yet.
@@ -325,6 +326,7 @@ final class Database: AlarmTarget {
             state.term = term
             state.isPaused = false
         }
+        self.openAdmission()
     }
 
     /// The newest term in which this node has been the leader. A proof of leadership counts only for snapshots that
@@ -335,10 +337,16 @@ final class Database: AlarmTarget {
     func holdsLease(in term: Term) -> Bool { self.parts.replicator.holdsLease && self.newestTerm == term }
 
     /// Stops admitting transactions. Open ones continue.
-    func pause() { self.state.withLock { $0.isPaused = true } }
+    func pause() {
+        self.closeAdmission()
+        self.state.withLock { $0.isPaused = true }
+    }
 
-    /// Whether a transaction is open, or has to end.
-    var hasOpenTransaction: Bool { self.state.withLock { $0.writers }.contains { $0.cannotWait } }
+    /// Whether a paused database has a writer that has begun. The lane is checked first, because a lane that was idle
+    /// after the pause admits no other.
+    var hasActiveWriter: Bool {
+        !self.lane.isIdle || self.state.withLock { $0.queue.holder != nil } && !self.lane.isHalted
+    }
 
     var isLeading: Bool { self.state.withLock { $0.term != nil } }
 
@@ -356,6 +364,7 @@ final class Database: AlarmTarget {
 
     func resumeWrites() {
         self.state.withLock { $0.isPaused = false }
+        self.openAdmission()
         self.lane.wake()
     }
 
@@ -432,6 +441,7 @@ final class Database: AlarmTarget {
                 session.abortTransaction(because: .overlayLost(loss), includingAutocommit: session.number == writer)
             }
         }
+        if !self.isLeading { self.openAdmission() }
         self.dropAbandonedParts()
         if lost != nil { self.releaseUnusedSpace() }
         self.lane.wake()

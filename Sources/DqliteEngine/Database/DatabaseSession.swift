@@ -18,6 +18,8 @@ protocol DatabaseSession: AnyObject, Sendable {
     /// Continues the operation after its wait for a commit or for proof of leadership has ended. The calling thread
     /// sends the response.
     func commitReached(_ ticket: UInt64, _ outcome: CommitOutcome)
+    /// See ``SessionStateMachine/transferEnded(_:)``.
+    func transferEnded(_ ticket: UInt64)
     /// See ``SessionStateMachine/abortTransaction(because:includingAutocommit:)``.
     func abortTransaction(because reason: StopReason, includingAutocommit: Bool)
     /// Closes the overlay connection unless the session still needs it.

@@ -62,16 +62,18 @@ final class Writer: @unchecked Sendable {
         if self.connection.hasChanges, let change = self.change { self.connection.resetChanges(explaining: change) }
     }
 
-    /// Does the same even if the table of that statement is gone. This is slower, because it reads the schema again.
+    /// Does the same even if the table of that statement is gone. This is slower, because it expires all statements.
     func clearChanges() throws(EngineError) {
         self.forgetChanges()
         let connection = self.connection
         guard connection.hasChanges else { return }
         _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, 0)
         defer { _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, connection.restoresDump ? 0 : 1) }
-        try connection.readingSchema(leniently: true) { () throws(EngineError) in
-            try connection.execute("EXPLAIN DELETE FROM main.sqlite_master")
-        }
+        // Read the schema first, because SQLite would skip objects with errors while the schema is writable.
+        try connection.execute("EXPLAIN SELECT 1 FROM main.sqlite_master")
+        _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
+        defer { _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 0) }
+        try connection.execute("EXPLAIN DELETE FROM main.sqlite_master")
     }
 
     /// Removes what the session has left on the connection, except for the values that the next one sets.

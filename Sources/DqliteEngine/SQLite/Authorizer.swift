@@ -35,8 +35,12 @@ final class Authorizer {
         var readsDataVersion = false
         /// Whether the statement reads TEMP objects or other state of the session's own connection.
         var needsConnection = false
-        /// Whether the statement itself, and not only a trigger, calls `changes()` or `total_changes()`.
+        /// Whether the statement itself calls `changes()` or `total_changes()`.
         var readsChanges = false
+        /// Whether one of its CTEs, views, or triggers does. SQLite does not say which kind it is.
+        var readsChangesInside = false
+        /// Whether a trigger changes rows, and so may count its own.
+        var hasWritingTrigger = false
         /// Whether the statement is BEGIN, COMMIT, ROLLBACK, SAVEPOINT, or RELEASE.
         var isTransactionControl = false
         /// Whether the statement may commit a transaction, because it is COMMIT, END, or RELEASE.
@@ -68,11 +72,14 @@ final class Authorizer {
     var rejection: String?
     var findings = Findings()
     var changedTables = ChangedTables()
+    let keyGuard = ForeignKeyGuard()
     var usedNames = UsedNames()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
     var hasAllowedQueryOnly = false
+    /// Whether a CTE, view, or trigger of any statement has called `changes()` or `total_changes()`.
+    private(set) var hasSeenChangesInside = false
     /// How often a statement may have changed a setting that outlasts its transaction. Changes of TEMP objects count if
     /// they appear while a statement runs, because its traits do not show them.
     var stateChanges: UInt64 = 0
@@ -124,7 +131,7 @@ final class Authorizer {
             { context, action, first, second, database, trigger in
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
-                if action == SQLITE_FUNCTION, trigger == nil { authorizer.noteOwnCall(of: second) }
+                authorizer.noteCounts(action, second, isInside: trigger != nil)
                 if authorizer.isCompiling { authorizer.usedNames.note(action, first, second) }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }
@@ -132,19 +139,31 @@ final class Authorizer {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    private func noteOwnCall(of function: UnsafePointer<CChar>?) {
-        if sqlite3_stricmp(function, "changes") == 0 || sqlite3_stricmp(function, "total_changes") == 0 {
-            self.findings.readsChanges = true
+    private func noteCounts(_ action: Int32, _ function: UnsafePointer<CChar>?, isInside: Bool) {
+        switch action {
+        case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: if isInside { self.findings.hasWritingTrigger = true }
+        case SQLITE_FUNCTION
+        where sqlite3_stricmp(function, "changes") == 0 || sqlite3_stricmp(function, "total_changes") == 0:
+            if isInside {
+                self.findings.readsChangesInside = true
+                self.hasSeenChangesInside = true
+            } else {
+                self.findings.readsChanges = true
+            }
+        default: break
         }
     }
 
     /// Restores ``remainingSelects`` when the statement that SQLite is compiling begins to run. A virtual table can
-    /// compile one for each row of the client's statement.
-    private func restoreSelectsAfterCompiling() {
+    /// compile one for each row of the client's statement. The ``keyGuard`` shares the trace.
+    func installTrace() {
         sqlite3_trace_v2(
             self.connection, UInt32(SQLITE_TRACE_STMT),
-            { _, context, _, _ in
-                if let context { Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue().statementBegins() }
+            { _, context, statement, text in
+                let authorizer = Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue()
+                if !authorizer.keyGuard.noteTrace(of: OpaquePointer(statement), text: text) {
+                    authorizer.statementBegins()
+                }
                 return 0
             }, Unmanaged.passUnretained(self).toOpaque())
     }
@@ -159,7 +178,7 @@ final class Authorizer {
             next = sqlite3_next_stmt(self.connection, statement)
         }
         self.remainingSelects = NestingLimit.maximumSelects
-        sqlite3_trace_v2(self.connection, 0, nil, nil)
+        if self.keyGuard.watched == nil { sqlite3_trace_v2(self.connection, 0, nil, nil) }
     }
 
     private func reject(_ reason: String) -> Bool {
@@ -209,7 +228,7 @@ final class Authorizer {
             guard let first, sqlite3_strnicmp(first, "sqlite_", 7) == 0 else { return true }
             return self.allowsModule(first)
         case SQLITE_SELECT:
-            if !self.isCompiling { self.restoreSelectsAfterCompiling() }
+            if !self.isCompiling { self.installTrace() }
             self.remainingSelects -= 1
             if self.remainingSelects >= 0 { return true }
             return self.reject(
@@ -453,7 +472,10 @@ final class Authorizer {
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
             self.countSetting(name.lowercased(), argument)
-            if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
+            if name.lowercased() == "foreign_keys" {
+                self.changedTables.begin()
+                self.keyGuard.isActive = dqlite_sqlite3_keeps_foreign_keys(self.connection, argument) != 0
+            }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
             } else {

@@ -204,15 +204,23 @@ final class Connection {
         self.earlierCounts = earlier
         self.earlierCounts.total -= sqlite3_total_changes64(self.handle)
         // Do this only once, because SQLite compiles all statements again afterwards.
-        guard self.earlierCounts != ChangeCounts(), !exchange(&self.replacesCounts, with: true) else { return }
+        guard self.earlierCounts != ChangeCounts() || self.authorizer.isStateless,
+            !exchange(&self.replacesCounts, with: true)
+        else { return }
         let context = Unmanaged.passUnretained(self).toOpaque()
         let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
         sqlite3_create_function_v2(
             self.handle, "changes", 0, flags, context,
-            { call, _, _ in sqlite3_result_int64(call, Connection.of(call).counts.latest) }, nil, nil, nil)
+            { call, _, _ in sqlite3_result_int64(call, Connection.of(call).visibleChanges) }, nil, nil, nil)
         sqlite3_create_function_v2(
             self.handle, "total_changes", 0, flags, context,
             { call, _, _ in sqlite3_result_int64(call, Connection.of(call).counts.total) }, nil, nil, nil)
+    }
+
+    /// The result of `changes()`. A request without a session counts from 0, as on a new connection.
+    private var visibleChanges: Int64 {
+        let counts = self.counts
+        return self.authorizer.isStateless && counts.total == 0 ? 0 : counts.latest
     }
 
     private static func of(_ call: OpaquePointer?) -> Connection { Self.of(context: sqlite3_user_data(call)) }

@@ -74,6 +74,8 @@ final class Statement {
     /// The statement without its values.
     var label = AccountLabel.none
     var immediateAccounts: ImmediateAccounts?
+    /// The authorizer whose ``ForeignKeyGuard`` has to watch the next step, if any.
+    var guardingAuthorizer: Authorizer?
     /// Whether the last run was too much work for the caller's thread.
     var isLong = false
     /// Whether each instruction of the program is brief; see ``Bytecode``.
@@ -125,6 +127,9 @@ final class Statement {
         guard self.examined != self.recompilations, self.examinations < 8 else { return }
         self.examinations += 1
         self.examined = self.recompilations
+        self.hasBriefInstructions = false
+        // Explaining a write would reset the result of `changes()` that it is about to read.
+        if self.traits.contains(.changesRows), connection.hasChanges, connection.mayCallChanges(in: self) { return }
         let isUpdate = sqlite3_sql(self.handle).map {
             SQLText.begins(UnsafeRawBufferPointer(start: $0, count: strlen($0)), with: "UPDATE")
         }
@@ -330,7 +335,8 @@ final class Statement {
         if traits.contains(.writes), Self.rowKeywords.contains(where: { SQLText.begins(text, with: $0) }) {
             traits.insert(.changesRows)
         }
-        if findings.readsChanges, !traits.contains(.isDefinition) { traits.insert(.readsChanges) }
+        let readsChanges = findings.readsChanges || findings.readsChangesInside && !findings.hasWritingTrigger
+        if readsChanges, !traits.contains(.isDefinition) { traits.insert(.readsChanges) }
         if findings.readsPragma { traits.insert(.readsPragma) }
         if findings.readsDataVersion { traits.insert(.readsDataVersion) }
         // A definition raises the version of the schema itself.
@@ -366,7 +372,10 @@ final class Statement {
     }()
 
     /// Runs one step, and returns SQLITE_ROW, SQLITE_DONE, or an error code.
-    func step() -> Int32 { sqlite3_step(self.handle) }
+    func step() -> Int32 {
+        guard let authorizer = self.guardingAuthorizer.take() else { return sqlite3_step(self.handle) }
+        return authorizer.keyGuard.step(self.handle, authorizer: authorizer)
+    }
 
     /// Resets the statement for the next run, and clears its parameters, because their memory may be freed.
     ///

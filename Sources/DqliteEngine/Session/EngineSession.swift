@@ -330,6 +330,8 @@ extension EngineSession: DatabaseSession {
         self.act(at: .completion) { $0.commitReached(ticket, outcome) }
     }
 
+    func transferEnded(_ ticket: UInt64) { self.act { $0.transferEnded(ticket) } }
+
     func abortTransaction(because reason: StopReason, includingAutocommit: Bool) {
         if case .snapshotTooOld = reason { self.runner.snapshot.lose(because: reason) }
         self.act { $0.abortTransaction(because: reason, includingAutocommit: includingAutocommit) }
@@ -373,7 +375,7 @@ extension EngineSession {
         self.state.withLock { state in
             // Only an idle session's connections and statements may be used here.
             guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned, self.runner.abort == nil,
-                self.runner.stateLoss == nil, self.runner.goTransaction != .abandoned
+                self.runner.stateLoss == nil, !self.runner.goTransaction.isAbandoned
             else { return .impossible }
             return .possible(number.flatMap { self.runner.registry[$0] })
         }
@@ -464,7 +466,8 @@ extension EngineSession {
     }
 
     private func delivered(isInTransaction: Bool?, hasSnapshot: Bool = false) -> Machine.Slice? {
-        self.change {
+        if isInTransaction == false { self.runner.endAdmission() }
+        return self.change {
             $0.delivered(now: self.clock.now, isInTransaction: isInTransaction, hasSnapshot: hasSnapshot)
         }
     }
@@ -578,6 +581,7 @@ extension EngineSession: Job {
                 self.database.parts.replicator.confirmLeadership { isConfirmed in
                     self.commitReached(ticket, isConfirmed ? .committed : .unknown(.leadershipLost))
                 }
+            case .transfer: self.database.awaitTransfer(for: self, ticket)
             }
             return nil
         case .finished(let response):

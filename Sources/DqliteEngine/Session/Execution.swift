@@ -116,14 +116,14 @@ final class Execution: @unchecked Sendable {
         var expectsTransaction = false
         /// Whether a statement has begun a transaction. Only requests from go-dqlite record this.
         var hasBegunTransaction = false
+        /// Whether the session had its own settings or TEMP objects at that moment.
+        var hasBegunWithSettings = false
         /// Whether a statement has ended a transaction by committing it, even if it had no changes.
         var hasEndedWithCommit = false
         /// Whether an earlier request had the same exactly-once numbers.
         var repeatsWrite = false
         /// Whether rows were inserted, updated, or deleted.
         var hasChangedRows = false
-        /// The part of `total_changes()` that earlier requests without a session have caused.
-        var earlierChanges: Int64 = 0
         /// Whether this slice has called ``Database/beginWrite(_:)``.
         var isWriting = false
         /// Whether a statement was committed since the last receipt.

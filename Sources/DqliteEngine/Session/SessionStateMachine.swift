@@ -322,6 +322,13 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         return .run(.proceed(outcome))
     }
 
+    /// Continues an operation that has called ``awaitCommit(isDone:)`` to wait for a leadership transfer.
+    mutating func transferEnded(_ ticket: UInt64) -> Action {
+        guard case .operating(var run) = self.state, case .awaitsCommit(ticket, _) = run.phase else { return .none }
+        run.place = .pool(.preparation)
+        return self.schedule(run)
+    }
+
     /// Ends an open transaction, for example because its overlay was discarded or its snapshot has to be closed.
     ///
     /// - Parameter includingAutocommit: Whether to stop the running operation even if no transaction is open.

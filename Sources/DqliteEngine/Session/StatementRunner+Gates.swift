@@ -7,6 +7,8 @@ enum Wait {
     case commit(OverlayTransaction)
     /// The other nodes confirm that this node is still the leader.
     case leadership
+    /// A leadership transfer succeeds or fails. The statement has not run yet.
+    case transfer
 }
 
 /// Holds back each response until the state that it shows is known to be committed and current (rule 6).

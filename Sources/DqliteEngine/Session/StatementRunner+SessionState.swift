@@ -27,10 +27,6 @@ extension StatementRunner {
                 code: FailureCode.notAuthorized,
                 message: "ResumeSession needs a session, because requests without one leave no state behind")
         }
-        guard !self.isInTransaction else {
-            throw EngineError(
-                code: FailureCode.misuse, message: "a session cannot resume in a transaction; end that first")
-        }
         guard [state.changes, state.totalChanges].allSatisfy((0...Self.largestCount).contains) else {
             throw EngineError(
                 code: FailureCode.range,

@@ -20,10 +20,12 @@ extension StatementRunner {
                 }
                 if self.lacksDatabase, !self.isInTransaction { throw Engine.notFound(self.database.name) }
                 if execution.kind == .prepare { return .finished(.statement(try self.prepare())) }
-                // Reset the rowid, so that a request cannot see the rowid of an earlier request on the same connection.
+                // A request must not see the rowid and the counts of an earlier request on the same connection.
                 if self.isStateless {
                     self.lastInsertRowID = Connection.noRowID
+                    self.counts = Connection.ChangeCounts()
                     if let overlay = self.overlay {
+                        overlay.connection.continueCounts(from: self.counts)
                         sqlite3_set_last_insert_rowid(overlay.connection.handle, Connection.noRowID)
                     }
                 }
@@ -49,6 +51,10 @@ extension StatementRunner {
                 }
             case .writeLock:
                 try self.checkAbandonedTransaction(before: self.current.statement, on: self.current.connection)
+                if self.beginsWithoutWriteLock {
+                    self.isAdmitted = self.database.admit(self.number)
+                    if !self.isAdmitted { return .waits(.transfer) }
+                }
                 if let ticket = try self.acquireWriteLock() {
                     execution.stage = .awaitsWriteLock
                     return .waitsForWriteLock(ticket)
@@ -72,6 +78,7 @@ extension StatementRunner {
                 try self.prepareDefinitions(for: statement, on: connection)
                 try self.checkExistence(on: connection)
                 try self.prepareCopy(for: statement, on: connection)
+                if connection.isInAutocommit { connection.authorizer.keyGuard.isActive = false }
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
                     writer.hasOwnState = true
@@ -123,6 +130,13 @@ extension StatementRunner {
             preconditionFailure("no statement to run")
         }
         return (statement, connection)
+    }
+
+    /// Whether the current statement is BEGIN DEFERRED, or another that could begin such a transaction.
+    private var beginsWithoutWriteLock: Bool {
+        let traits = self.current.statement.traits
+        return traits.contains(.isTransactionControl) && traits.isDisjoint(with: [.writes, .mayCommit])
+            && !self.isInTransaction && !self.holdsWriteLock && !self.isOnCopy
     }
 
     private func beginProgress(of statement: Statement, on connection: Connection) {
@@ -192,18 +206,16 @@ extension StatementRunner {
 
     /// Keeps `changes()` and `total_changes()` from describing earlier requests without a session.
     private func hideEarlierChanges(from statement: Statement, on connection: Connection) throws(EngineError) {
-        let (execution, readsChanges) = (self.running, statement.traits.contains(.readsChanges))
-        guard execution.effects.hasChangedRows else {
-            if statement.traits.contains(.changesRows) { execution.effects.earlierChanges = connection.counts.total }
-            guard readsChanges else { return }
+        guard !self.running.effects.hasChangedRows else { return }
+        if statement.traits.contains(.readsChanges) {
             throw EngineError(
                 code: FailureCode.error,
                 message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
         }
-        guard readsChanges else { return }
-        var counts = connection.counts
-        counts.total -= exchange(&execution.effects.earlierChanges, with: 0)
-        connection.continueCounts(from: counts)
+        // After each run of a trigger, SQLite restores the earlier count, which the next run would see.
+        if statement.traits.contains(.changesRows), connection.authorizer.hasSeenChangesInside {
+            self.overlay?.forgetChanges()
+        }
     }
 
     private func bind() throws(EngineError) {
@@ -251,19 +263,22 @@ extension StatementRunner {
             execution.run.held = HeldResult(
                 limit: self.configuration.maximumHeldResult, memory: self.database.parts.sessionMemory)
         }
+        let isGuarded =
+            connection.authorizer.keyGuard.isActive && traits.contains(.writes)
+            && !traits.isDisjoint(with: [.changesRows, .isDefinition])
+        if isGuarded { connection.refreshSchema() }
+        statement.guardingAuthorizer = isGuarded ? connection.authorizer : nil
         // Use a savepoint, so that only this statement is undone if it fails before its first part.
-        if traits.contains(.writes), statement.columnCount > 0, !traits.contains(.isPragma), !connection.isInAutocommit,
-            !execution.context.isBatch
+        if traits.contains(.writes), !traits.contains(.isPragma), !connection.isInAutocommit,
+            isGuarded || statement.columnCount > 0 && !execution.context.isBatch
         {
             try connection.execute("SAVEPOINT \(Self.savepoint)")
             execution.run.hasSavepoint = true
         }
         if connection.view == .overlay, !connection.isWriting { connection.evictedPages(resetting: true) }
         // `examine` decides whether later runs are brief enough for the caller's thread. It uses EXPLAIN, which resets
-        // the number of changed rows. So examine a write before it runs, unless it reads that number.
-        if traits.contains(.changesRows), !traits.contains(.readsChanges), !statement.isLong,
-            self.isInWriteTransaction(on: connection)
-        {
+        // the number of changed rows. So examine a write before it runs.
+        if traits.contains(.changesRows), !statement.isLong, self.isInWriteTransaction(on: connection) {
             statement.examine(on: connection)
         }
         connection.authorizer.rejection = nil

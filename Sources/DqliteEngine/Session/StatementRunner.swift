@@ -52,6 +52,8 @@ final class StatementRunner: @unchecked Sendable {
     var writeTimeout: Duration
     /// Whether this session holds the write lock of the database.
     var holdsWriteLock = false
+    /// Whether the ``Admission`` of the database lists this session as open.
+    var isAdmitted = false
     /// Why the last transaction ended, unless a statement ended it as requested.
     var transactionEnd: EngineError?
     /// The error for a transaction that the session has lost between requests. The next request reports it.
@@ -230,7 +232,9 @@ final class StatementRunner: @unchecked Sendable {
         }
         let code = statement.reset()
         if statement.traits.contains(.changesRows) { connection.rowsHaveChanged() }
-        if !isActive, let total = execution.run.earlierTotal,
+        let isRefused = exchange(&connection.authorizer.keyGuard.hasRefused, with: false)
+        let isUndone = isActive || isRefused
+        if !isUndone, let total = execution.run.earlierTotal,
             connection.mayHaveKeptRows(of: statement, after: code, since: total)
         {
             self.noteChanges(of: statement)
@@ -238,8 +242,9 @@ final class StatementRunner: @unchecked Sendable {
         if execution.run.hasSavepoint, !connection.isInAutocommit {
             // If the statement itself has failed, SQLite has decided which of its changes remain.
             // If the following command fails, the savepoint and its changes are already gone.
-            try? connection.execute("\(isActive ? "ROLLBACK TO \(Self.savepoint); " : "")RELEASE \(Self.savepoint)")
+            try? connection.execute("\(isUndone ? "ROLLBACK TO \(Self.savepoint); " : "")RELEASE \(Self.savepoint)")
         }
+        if isRefused { connection.resetChanges(of: statement) }
     }
 
     /// Rolls back a transaction between two requests.
@@ -247,9 +252,14 @@ final class StatementRunner: @unchecked Sendable {
         self.reportStop(reason)
         self.overlay?.connection.rollBack()
         self.transactionEnd = EngineError(reason)
-        if self.goTransaction != .abandoned { self.abort = self.transactionEnd }
+        if !self.goTransaction.isAbandoned { self.abort = self.transactionEnd }
         self.releaseWriteLockUnlessWriting()
         self.checkOverlay()
+    }
+
+    /// Call this when the session has no transaction, and its client has the last response.
+    func endAdmission() {
+        if exchange(&self.isAdmitted, with: false) { self.database.endAdmission(of: self.number) }
     }
 
     func close() {
@@ -257,6 +267,7 @@ final class StatementRunner: @unchecked Sendable {
         let isIdle = self.execution.take() == nil
         self.registry.removeAll()
         self.overlay?.connection.rollBack()
+        self.endAdmission()
         self.noteHangUp()
         self.database.releaseWriteLock(self.number)
         self.holdsWriteLock = false

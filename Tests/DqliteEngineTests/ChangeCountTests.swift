@@ -1,0 +1,82 @@
+import DqliteProtocol
+import TestTraits
+import Testing
+
+@testable import DqliteEngine
+
+/// `changes()`, `total_changes()`, and `last_insert_rowid()` describe the session's own statements.
+@Suite(.exclusive, .timeLimit(.minutes(3))) struct ChangeCountTests {
+    private static let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, n); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)"
+    private static let update = "UPDATE t SET n = n + 1 WHERE id > 1"
+    private static let trigger = "CREATE TRIGGER r AFTER INSERT ON job BEGIN INSERT INTO log VALUES (changes()); END"
+
+    @Test(arguments: [
+        ("CREATE TABLE log (n)", "WITH c AS (SELECT changes() AS n) INSERT INTO log SELECT n FROM c"),
+        ("CREATE TABLE log (n); CREATE VIEW v AS SELECT \"Changes\" ()", "INSERT INTO log SELECT * FROM v"),
+        ("CREATE TABLE log (n); CREATE TABLE job (a); \(Self.trigger)", "INSERT INTO job VALUES (1)"),
+        ("CREATE TABLE log (n DEFAULT (changes()))", "INSERT INTO log DEFAULT VALUES"),
+        ("CREATE TEMP TABLE log (n DEFAULT (changes()))", "INSERT INTO log DEFAULT VALUES"),
+        ("CREATE TABLE log (n CHECK (n = changes()))", "INSERT INTO log VALUES (2)"),
+    ])
+    func eachRunSeesTheEarlierStatement(schema: String, sql: String) throws {
+        let engine = try TestEngine()
+        let session = try engine.session()
+        try session.exec("\(Self.table); \(schema)")
+        for _ in 0..<4 { for sql in ["BEGIN", Self.update, sql, "COMMIT"] { try session.exec(sql) } }
+        #expect(try session.query("SELECT n FROM log").rows == Array(repeating: [.integer(2)], count: 4))
+    }
+
+    @Test func triggerThatIsNewerThanItsStatementSeesTheCount() throws {
+        let engine = try TestEngine()
+        let (session, other) = (try engine.session(), try engine.session())
+        try session.exec("\(Self.table); CREATE TABLE log (n); CREATE TABLE job (a)")
+        for run in 0..<4 {
+            if run == 1 { try other.exec(Self.trigger) }
+            for sql in ["BEGIN", Self.update, "INSERT INTO job VALUES (1)", "COMMIT"] { try session.exec(sql) }
+        }
+        #expect(try session.query("SELECT n FROM log").rows == Array(repeating: [.integer(2)], count: 3))
+    }
+
+    @Test func requestWithoutSessionSeesNoEarlierCount() throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf, isStateless: true)
+        try session.exec(
+            """
+            \(Self.table); CREATE TABLE log (n DEFAULT (changes() + total_changes())); CREATE TABLE job (a);
+            CREATE VIEW v AS SELECT total_changes(); \(Self.trigger)
+            """)
+        for sql in ["INSERT INTO log DEFAULT VALUES", "INSERT INTO job VALUES (1), (2)"] {
+            try session.exec(Self.update)
+            try session.exec(sql)
+        }
+        // These are the results on a new connection.
+        #expect(try session.query("SELECT n FROM log").rows == Array(repeating: [.integer(0)], count: 3))
+        for sql in ["WITH c AS (SELECT changes()) SELECT * FROM c", "INSERT INTO log SELECT * FROM v"] {
+            try session.exec(Self.update)
+            #expect(failure { try session.query(sql) }?.message.contains("has no value") == true, "\(sql)")
+        }
+    }
+
+    /// The table of the session's first write is gone, so the engine cannot reset the count with that statement.
+    @Test(arguments: ["", "BEGIN", "BEGIN IMMEDIATE; CREATE TABLE undone (a); \(Self.update)"], [0, 5] as [Int64])
+    func usedSessionResumes(beginning: String, changes: Int64) throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf)
+        try session.exec("CREATE TABLE gone (a); INSERT INTO gone VALUES (1); DROP TABLE gone; \(Self.table)")
+        try session.exec(beginning)
+        var context = RequestContext()
+        context.resumedState = SessionState(version: 0, lastInsertRowID: 77, changes: changes, totalChanges: 9)
+        let (request, sink) = (try session.bytes(ExecSQLRequest(sql: "")), CollectingSink())
+        session.session.run(.execSQL, revision: 0, request: request, context: context, sink: sink)
+        #expect(sink.waitForEnd() == .empty)
+        let counts = "SELECT last_insert_rowid(), changes(), total_changes()"
+        #expect(try session.query(counts).rows == [[.integer(77), .integer(changes), .integer(9)]])
+        try session.exec(Self.update)
+        #expect(try session.query(counts).rows == [[.integer(77), .integer(2), .integer(11)]])
+        guard !beginning.isEmpty else { return }
+        try session.exec("ROLLBACK")
+        try engine.session().exec("CREATE TABLE other (a)")
+        #expect(failure { try session.exec("DELETE FROM undone") }?.message == "no such table: undone")
+        #expect(try session.query("SELECT sum(n) FROM t").rows == [[.integer(0)]])
+    }
+}
