@@ -24,11 +24,15 @@ bool client_check(Client *self) {
     return !self->is_busy || refuse(self, "a signal handler or a finalizer cannot use a connection during its call");
 }
 
+// A negative number is the result of a callback.
+static bool is_error(int status) {
+    return status > DQLITE_CLIENT_OK && status != DQLITE_CLIENT_ROW && status != DQLITE_CLIENT_DONE;
+}
+
 bool client_succeeded(Client *self, int status) {
     // A signal handler or a callback has raised this.
     if (PyErr_Occurred()) return false;
-    // A negative number is the result of a callback.
-    if (status <= DQLITE_CLIENT_OK || status == DQLITE_CLIENT_ROW || status == DQLITE_CLIENT_DONE) return true;
+    if (!is_error(status)) return true;
     const dqlite_client *client = self->client;
     PyObject *error = PyObject_CallFunction(
         self->make_error, "iyiiii", status, dqlite_client_error_message(client),
@@ -66,19 +70,28 @@ bool client_enter(Client *self) {
     return true;
 }
 
+// The exception of a handler stays set until the call returns.
+static bool check_signals(Client *self) {
+    bool has_raised = !PyErr_Occurred() && PyErr_CheckSignals() != 0;
+    if (has_raised) self->was_signaled = true;
+    return has_raised;
+}
+
 bool client_leave(Client *self, int status) {
     acquire_gil(self);
+    // In a function, handlers that have waited for this call run here. Later, their exception would look like the
+    // function's own, which a failover discards. They must not replace the client's error.
+    self->is_busy = is_error(status);
+    if (self->depth > 0) check_signals(self);
     self->is_busy = false;
     return client_succeeded(self, status);
 }
 
-// The exception of a handler stays set until the call returns.
 static int run_signal_handlers(void *context) {
     Client *self = context;
     if (!self->thread || dqlc_now() - self->call_start < SHORT_CALL) return 0;
     acquire_gil(self);
-    bool has_raised = !PyErr_Occurred() && PyErr_CheckSignals() != 0;
-    if (has_raised) self->was_signaled = true;
+    bool has_raised = check_signals(self);
     self->thread = PyEval_SaveThread();
     return has_raised;
 }

@@ -292,7 +292,8 @@ class Connection:
     def _iterate(self, items: Iterable[T]) -> Iterator[T]:
         """Refuses an iterator from which an earlier run of the function in write() has taken items."""
         iterator = iter(items)
-        if self._run and type(items) not in (list, tuple):
+        # A cursor can start again, and makes this check itself.
+        if self._run and type(items) not in (list, tuple) and not isinstance(items, Cursor):
             if id(iterator) in self._used_iterators:
                 raise ProgrammingError(
                     "write() has had to call its function again, but the earlier run has used up items of this "

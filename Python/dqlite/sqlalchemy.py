@@ -34,7 +34,7 @@ _OPTIONS: dict[str, Callable[[str], object]] = {
 _LEVELS: list[IsolationLevel] = ["READ UNCOMMITTED", "READ COMMITTED", "SERIALIZABLE", "AUTOCOMMIT"]
 # At READ COMMITTED, these begin a transaction with the write lock. The connection itself begins one for an INSERT,
 # UPDATE, DELETE, or REPLACE, which waits for the lock in any case, and so holds it for one round trip less.
-_LOCKING_VERBS = frozenset(["ALTER", "ANALYZE", "CREATE", "DROP", "REINDEX", "SAVEPOINT"])
+_LOCKING_VERBS = frozenset(["ALTER", "CREATE", "DROP", "SAVEPOINT"])
 # An execution option for a transaction that cannot commit a change, and so needs no savepoints.
 _COMMITS_NOTHING = "dqlite_commits_nothing"
 # As in SQLite without a shared cache, READ UNCOMMITTED can be set and read back, but has no effect.
@@ -91,15 +91,19 @@ def _lock_if_needed(connection: dqlite.Connection, sql: str, context: Any) -> No
         connection.execute("BEGIN IMMEDIATE")
 
 
-def _with_advice(connection: dqlite.Connection, call: Callable[..., object], *arguments: object) -> None:
-    """Makes a call. If that fails only because earlier queries have begun a transaction, the error names the remedy."""
+def _call(connection: dqlite.Connection, method: Callable[..., object], *arguments: object) -> None:
+    """Makes a call, and does what the isolation level needs after a temporary error."""
+    had_transaction = connection.in_transaction
     has_snapshot = connection.autocommit is False and not connection._is_in_function and connection._has_only_read
     try:
-        call(*arguments)
+        method(*arguments)
     except dqlite.OperationalError as error:
-        if has_snapshot and error.is_temporary:
+        if error.is_temporary and has_snapshot:
             error.args = (f"{error}; this serializable transaction began with its first query, so use write(), or add "
                           "isolation_level=READ+COMMITTED to the options of the URL",)
+        elif error.outcome == "not committed" and not had_transaction and _levels.get(connection) == "READ COMMITTED":
+            # A write that has not got the lock leaves an empty transaction, in which queries would share a snapshot.
+            connection.rollback()
         raise
 
 
@@ -160,9 +164,17 @@ class Dialect(SQLiteDialect):
         return [",".join(addresses), url.database], options
 
     def on_connect_url(self, url: URL) -> Callable[[Any], object] | None:
-        # SQLAlchemy sets the level of create_engine() afterward, so that one wins.
         self._url_level = level = _level_in(url)
-        return None if level is None else lambda connection: self.set_isolation_level(connection, level)
+        if level is None:
+            return None
+
+        # This keeps the isolation_level of connect_args. SQLAlchemy sets that of create_engine() afterward.
+        def set_level(connection: dqlite.Connection) -> None:
+            _levels[connection] = level
+            if level == "AUTOCOMMIT":
+                connection.isolation_level = None
+
+        return set_level
 
     def _get_server_version_info(self, connection: Connection) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar_one().split(".")))
@@ -190,11 +202,11 @@ class Dialect(SQLiteDialect):
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         _lock_if_needed(cursor.connection, statement, context)
         _check_drop(cursor.connection, statement)
-        _with_advice(cursor.connection, cursor.execute, statement, parameters)
+        _call(cursor.connection, cursor.execute, statement, parameters)
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         _lock_if_needed(cursor.connection, statement, context)
-        _with_advice(cursor.connection, cursor.executemany, statement, parameters)
+        _call(cursor.connection, cursor.executemany, statement, parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, (), context)
@@ -209,7 +221,7 @@ class Dialect(SQLiteDialect):
     def do_commit(self, dbapi_connection: PoolProxiedConnection) -> None:
         connection = _unwrap(dbapi_connection)
         try:
-            _with_advice(connection, connection.commit)
+            _call(connection, connection.commit)
         finally:
             # SQLite keeps the transaction after a failed COMMIT, but SQLAlchemy takes it for ended.
             if not connection._is_in_function:

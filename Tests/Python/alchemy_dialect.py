@@ -210,6 +210,22 @@ class ReadCommitted(WithNode):
                 self.assertEqual(self.is_locked(), locks, call)
         self.expect("a")
 
+    def test_a_write_that_gets_no_lock_begins_nothing(self):
+        self.other.execute("BEGIN IMMEDIATE")
+        with self.create(connect_args={"timeout": 0}).connect() as connection:
+            self.assertRaises(exc.OperationalError, add, connection, "a")
+            self.other.execute("ROLLBACK")
+            connection.execute(select(Note).with_for_update())
+            self.assertTrue(self.is_locked())
+
+    def test_the_level_leaves_autocommit_of_the_driver_and_maintenance_alone(self):
+        with self.create(connect_args={"isolation_level": None}).connect() as connection:
+            add(connection, "a")
+        self.expect("a")
+        with self.engine.connect() as connection:
+            for sql in "ANALYZE", "REINDEX", "VACUUM":
+                connection.execute(text(sql))
+
     def test_write_and_read_stay_serializable(self):
         def query(session):
             before = session.scalars(select(Note.body).with_for_update()).all()

@@ -88,11 +88,12 @@ class Processes(NodeTest):
         self.assertGreater(due, 10)
 
     @contextlib.contextmanager
-    def signal_during(self, text, handler):
+    def signal_during(self, text, handler, then=lambda: None):
         """Sends a signal while the link holds the next request with this text, and lets the request go on at once."""
         def send():
             wait_until(lambda: self.link.held, pause=0.001)
             signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            then()
             self.link.release()
 
         self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
@@ -117,6 +118,15 @@ class Processes(NodeTest):
                 connection.execute(INSERT, [2])
             connection.rollback()
         self.assertEqual(self.stored(), [1, 2])
+
+    def test_a_failover_does_not_hide_the_exception_of_a_handler(self):
+        def handler(*_):
+            raise TimeoutError
+
+        connection = self.connect_with_table()
+        with self.signal_during(b"INSERT", handler, then=self.link.cut):
+            self.assertRaises(TimeoutError, connection.write, count_up)
+        self.assertEqual(self.stored(), [])
 
     def test_a_handler_between_begin_and_the_statement_commits_nothing(self):
         def handler(*_):

@@ -81,9 +81,10 @@ class Iterators(NodeTest):
 
     def test_other_inputs_start_again(self):
         connection, keys = self.connect_with_table(), {(3,): None}.keys()
-        for rows in lambda: [[1]], lambda: iter([[2]]), lambda: keys:
+        cursor = connection.cursor()
+        for rows in lambda: [[1]], lambda: iter([[2]]), lambda: keys, lambda: cursor.execute("VALUES (4)"):
             self.write_twice(connection, rows)
-        self.assertEqual(self.stored(), [1, 2, 3])
+        self.assertEqual(self.stored(), [1, 2, 3, 4])
 
     def test_one_run_or_a_later_call_can_continue_an_iterator(self):
         def function(c):
