@@ -330,13 +330,12 @@ extension EngineSession: DatabaseSession {
         self.act(at: .completion) { $0.commitReached(ticket, outcome) }
     }
 
-    func transferEnded(_ ticket: UInt64) { self.act { $0.transferEnded(ticket) } }
-
     func abortTransaction(because reason: StopReason, includingAutocommit: Bool) {
         if case .snapshotTooOld = reason { self.runner.snapshot.lose(because: reason) }
         self.act { $0.abortTransaction(because: reason, includingAutocommit: includingAutocommit) }
     }
 
+    func transferEnded(_ ticket: UInt64) { self.act { $0.transferEnded(ticket) } }
     func releaseOverlay() { self.act { $0.release() } }
 
     func alarm(now: Instant) {
