@@ -6885,7 +6885,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[31] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[33] =
 {
   {
     "server_id",
@@ -7259,6 +7259,30 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[31]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "missing_members",
+    41,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, missing_members),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "foreign_nodes",
+    42,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_STRING,
+    offsetof(Dqlite__NodeReport, n_foreign_nodes),
+    offsetof(Dqlite__NodeReport, foreign_nodes),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -7276,10 +7300,12 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   12,   /* field[12] = disk_free */
   13,   /* field[13] = disk_size */
   17,   /* field[17] = failure_domain */
+  32,   /* field[32] = foreign_nodes */
   6,   /* field[6] = leader_id */
   30,   /* field[30] = leader_settings */
   14,   /* field[14] = log_size */
   10,   /* field[10] = members */
+  31,   /* field[31] = missing_members */
   11,   /* field[11] = problem */
   4,   /* field[4] = program_version */
   23,   /* field[23] = removed */
@@ -7298,7 +7324,7 @@ static const ProtobufCIntRange dqlite__node_report__number_ranges[3 + 1] =
   { 1, 0 },
   { 30, 25 },
   { 40, 30 },
-  { 0, 31 }
+  { 0, 33 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -7308,7 +7334,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  31,
+  33,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   3,  dqlite__node_report__number_ranges,
@@ -7546,7 +7572,7 @@ const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor =
   (ProtobufCMessageInit) dqlite__continuous_backup_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[11] =
+static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[12] =
 {
   {
     "server_id",
@@ -7680,6 +7706,18 @@ static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[1
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "stall_ms",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, stall_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__member_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
@@ -7693,11 +7731,12 @@ static const unsigned dqlite__member_report__field_indices_by_name[] = {
   2,   /* field[2] = role */
   0,   /* field[0] = server_id */
   7,   /* field[7] = silence_ms */
+  11,   /* field[11] = stall_ms */
 };
 static const ProtobufCIntRange dqlite__member_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 11 }
+  { 0, 12 }
 };
 const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
 {
@@ -7707,7 +7746,7 @@ const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
   "Dqlite__MemberReport",
   "dqlite",
   sizeof(Dqlite__MemberReport),
-  11,
+  12,
   dqlite__member_report__field_descriptors,
   dqlite__member_report__field_indices_by_name,
   1,  dqlite__member_report__number_ranges,

@@ -11,8 +11,9 @@ struct RecoverCommand: AsyncParsableCommand {
             Use this on a copy of a data directory to make a clone, or if a majority of the voters is lost forever.
             After such a loss, stop all remaining nodes, and run this command \
             on the data directory of the node with the newest last entry, which "dqlite inspect" shows. That node \
-            becomes the only member of a new cluster. Move the data directories of all other nodes away, and let them \
-            join it. Transactions that only the lost nodes had are lost. The command first checks all files, and \
+            becomes the only member of a new cluster. Move the data directories of all other nodes aside, and let them \
+            join it. Transactions that only the other nodes had are missing, so keep these directories until you have \
+            checked the data. The command first checks all files, and \
             changes nothing if one is damaged.
 
             With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \

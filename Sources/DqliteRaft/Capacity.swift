@@ -13,6 +13,8 @@ package struct Capacity: Hashable, Sendable {
     /// nodes do not. If so, `files` already excludes the growth by all acknowledged entries, and includes the space
     /// that the log can free.
     package var reservesGrowth = false
+    /// Whether the node has stored all its entries, and is receiving a message with further ones.
+    package var isReceiving = false
 
     /// Whether the log has no space for another entry.
     var isFull: Bool { self.logIsFull && self.log == 0 }

@@ -16,7 +16,13 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
 
     /// Returns `true` if this cluster was recovered from the data of `other`.
     package func isRecovered(from other: ClusterID) -> Bool {
-        self.created == other.created && self.number > other.number
+        // A recovery adds at most 2^32. Two clusters that were created in the same millisecond are much further apart.
+        self.created == other.created && self.number > other.number && self.number - other.number < 1 << 44
+    }
+
+    /// Returns `true` if one of the two clusters was recovered from the other.
+    package func isRelated(to other: ClusterID) -> Bool {
+        self.isRecovered(from: other) || other.isRecovered(from: self)
     }
 }
 

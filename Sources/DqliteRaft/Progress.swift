@@ -42,7 +42,7 @@ struct Progress: Sendable {
     /// entries until ``Raft/continueCatchUp(factor:)`` is called.
     var isPaced = false
     /// Whether a snapshot was requested for the peer, and the outcome has not been reported yet.
-    private var awaitsSnapshot = false
+    private(set) var awaitsSnapshot = false
     /// The number of ticks until another snapshot may be requested.
     private var ticksToSnapshot = 0
     /// The number of failed attempts to send a snapshot, up to 4. A successful attempt and new acknowledged entries

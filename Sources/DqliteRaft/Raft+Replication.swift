@@ -151,7 +151,8 @@ extension Raft {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
                 isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart,
-                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.isFull)
+                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.isFull,
+                isReceiving: $0.capacity.isReceiving || $0.awaitsSnapshot)
         } ?? []
     }
 }
@@ -173,4 +174,6 @@ package struct PeerStatus: Hashable, Sendable {
     package var stored: LogIndex
     /// Whether the peer's log has no space for another entry.
     package var isFull = false
+    /// Whether the peer waits for the rest of a message with entries, or of a snapshot.
+    package var isReceiving = false
 }

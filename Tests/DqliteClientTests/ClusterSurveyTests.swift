@@ -74,6 +74,14 @@ import Testing
         #expect(status.members.map(\.warnings.count) == [0, 0, recorders.count < 3 ? 1 : 0])
     }
 
+    @Test(arguments: [4900, 5000] as [UInt64]) func singleMissingEntryCountsByItsTime(stall: UInt64) throws {
+        let status = try self.status { report in
+            (report.serving, report.leaderID) = (report.serverID == 1, 1)
+            (report.members[2].follows, report.members[2].lag, report.members[2].stallMilliseconds) = (true, 1, stall)
+        }
+        #expect(status.members.map(\.health) == [.healthy, .healthy, stall < 5000 ? .healthy : .lagging])
+    }
+
     @Test func unappliedEntriesCountAsLag() throws {
         let status: DqliteClusterStatus = try self.status { report in
             (report.serving, report.leaderID, report.commitIndex) = (report.serverID == 1, 1, 10_000)

@@ -7,13 +7,26 @@ struct ClusterSurvey: Sendable {
         var address: DqliteAddress
         /// For a node that is too old to report, this contains only the members and the leader.
         var report: NodeReport
+        /// Whether the caller has named the address, rather than a member.
+        var isGiven = false
         var isOld: Bool { self.report.programVersion.isEmpty }
+
+        func isFrom(_ member: MemberReport, in cluster: UInt64) -> Bool {
+            let number = self.report.clusterNumber
+            // A node with a damaged identity does not know its ID.
+            let isNameless = self.report.waiting && self.report.serverID == 0
+            let isSame =
+                isNameless ? self.address == DqliteAddress(member.address) : self.report.serverID == member.serverID
+            return isSame && (number == cluster || number == 0 || cluster == 0)
+        }
     }
 
     /// The lag above which a member is not healthy, in entries.
     private static let tolerableLag: UInt64 = 1000
     /// The silence after which a member that responds to the caller counts as cut off from the leader.
     private static let tolerableSilence = Duration.seconds(3)
+    /// The time after which a member that lacks committed entries and stores none is not healthy.
+    private static let tolerableStall = Duration.seconds(5)
 
     var answers: [Answer] = []
     /// Why the other addresses have given no answer.
@@ -59,15 +72,7 @@ struct ClusterSurvey: Sendable {
     /// Returns the answer of a member. A forwarded port can lead to it, and another node can have taken its address.
     private func answer(of member: MemberReport) -> Answer? {
         let cluster = self.best?.report.clusterNumber ?? 0
-        return self.answers.first { answer in
-            let number = answer.report.clusterNumber
-            // A node with a damaged identity does not know its ID.
-            let isNameless = answer.report.waiting && answer.report.serverID == 0
-            return
-                (isNameless
-                ? answer.address == DqliteAddress(member.address) : answer.report.serverID == member.serverID)
-                && (number == cluster || number == 0 || cluster == 0)
-        }
+        return self.answers.first { $0.isFrom(member, in: cluster) }
     }
 
     /// The status, or `nil` if no node knows a cluster.
@@ -96,6 +101,12 @@ struct ClusterSurvey: Sendable {
         let members = best.report.serving ? best.report.members.map(\.serverID) : []
         status.removedNodes = self.answers.filter { $0.report.removed && !members.contains($0.report.serverID) }
             .map(\.address.description)
+        if best.report.serving {
+            status.unjoinedNodes = self.answers.filter { answer in
+                answer.isGiven && !answer.isOld && !answer.report.removed
+                    && !best.report.members.contains { answer.isFrom($0, in: best.report.clusterNumber) }
+            }.map(\.address.description)
+        }
         status.members = best.report.members.map { self.member($0, best.report) }
         let reports = best.report.members.map { self.answer(of: $0)?.report }
         let differences = DefinitionDifferences(
@@ -220,6 +231,10 @@ struct ClusterSurvey: Sendable {
         if view.damaged { return (.failing, "its data is damaged or lost") }
         if own?.members.isEmpty == true { return (best.serving ? .lagging : .failing, "it has no data") }
         if view.needsSnapshot { return (.lagging, "it needs a snapshot") }
+        if .milliseconds(view.stallMilliseconds) >= Self.tolerableStall {
+            let time = "\(view.stallMilliseconds / 1000) s"
+            return (.lagging, "it has stored no committed entry for \(time); check its disk and the network to it")
+        }
         if view.lag > Self.tolerableLag { return (.lagging, "it lacks \(view.lag) entries") }
         let lag: UInt64 = view.lag(with: own)
         if lag > Self.tolerableLag, own?.serving != true { return (.lagging, "it has \(lag) entries to apply") }

@@ -36,8 +36,8 @@ extension DqliteCluster {
             }
             if !node.members.isEmpty, try await node.clusterNumber != self.report(of: leader.address).clusterNumber {
                 throw Self.refusal(
-                    "cannot add \(address), because it belongs to another cluster; start it with an empty data "
-                        + "directory, and with an --id other than 1")
+                    "cannot add \(address), because it belongs to another cluster; keep its data directory, and "
+                        + "start it with an empty one, and with an --id other than 1")
             }
             let request = AddRequest(serverID: node.serverID, address: node.address)
             _ = try await leader.ask(request, DqliteCallOptions(timeout: Self.patience))

@@ -1,4 +1,6 @@
 import DqliteProtocol
+import DqliteThreads
+import DqliteTransport
 public import Logging
 public import NIOCore
 public import NIOPosix
@@ -12,6 +14,8 @@ public import NIOPosix
 public struct DqliteCluster: Sendable {
     /// How long a node may take to accept a connection, and then to report.
     private static let timeout = Duration.seconds(2)
+    /// The most IP addresses of one host name that a status asks.
+    private static let maximumTargets = 256
 
     private let addresses: [DqliteAddress]
     private let configuration: DqliteConnectionConfiguration
@@ -39,17 +43,19 @@ public struct DqliteCluster: Sendable {
     }
 
     /// Asks all members for their state. This needs no leader, and waits 2 seconds for a node that does not respond.
+    /// If a given host name has several IP addresses, it asks all of them.
     ///
     /// - Throws: ``DqliteError/Code-swift.struct/connectFailed`` if no node that belongs to a cluster responds. The
     ///   message names each address with its error. ``DqliteError/Code-swift.struct/invalidConfiguration`` if the
     ///   addresses belong to different clusters.
     public func status() async throws(DqliteError) -> DqliteClusterStatus {
         var survey = ClusterSurvey()
-        await self.ask(self.addresses, &survey)
+        await self.ask(self.addresses, areGiven: true, &survey)
         if let (one, other) = survey.conflict {
             throw DqliteError(
                 .invalidConfiguration,
-                reason: "the nodes at \(one) and \(other) belong to different clusters; name the members of only one")
+                reason: "the nodes at \(one) and \(other) belong to different clusters; name the members of only one, "
+                    + #"or see "Two clusters" in docs/recovery.md"#)
         }
         // A follower's list of members can be outdated, so the leader may name further ones.
         for _ in 0..<2 { await self.ask(survey.unasked, &survey) }
@@ -71,23 +77,62 @@ public struct DqliteCluster: Sendable {
     }
 
     /// Adds the answers from these addresses to a survey, in the order of the addresses.
-    private func ask(_ addresses: [DqliteAddress], _ survey: inout ClusterSurvey) async {
-        let results = await withTaskGroup(of: (DqliteAddress, Result<NodeReport, DqliteError>).self) { group in
-            for address in addresses {
-                group.addTask { (address, await .of { () throws(DqliteError) in try await self.report(of: address) }) }
-            }
-            var results: [DqliteAddress: Result<NodeReport, DqliteError>] = [:]
-            for await (address, result) in group { results[address] = result }
-            return results
+    ///
+    /// - Parameter areGiven: Whether the caller has named the addresses, so that each can stand for several nodes.
+    private func ask(_ addresses: [DqliteAddress], areGiven: Bool = false, _ survey: inout ClusterSurvey) async {
+        let parts = await Self.map(addresses) { address in
+            let targets = areGiven ? await self.targets(of: address) : [address]
+            return await Self.map(targets) { await self.survey(of: $0, isGiven: areGiven) }
         }
-        for address in addresses {
-            if case .success(let report) = results[address] {
-                survey.answers.append(.init(address: address, report: report))
-            } else if case .failure(let error) = results[address] {
-                survey.failures[address] = Self.reason(for: error)
-                if error.isDenied { survey.isDenied = true }
+        for (address, parts) in zip(addresses, parts) {
+            var answers = parts.flatMap(\.answers)
+            // A name of a single node keeps standing for it, such as "localhost" with its two addresses.
+            if Set(answers.map { [$0.report.serverID, $0.report.clusterNumber] }).count == 1 {
+                answers = [.init(address: address, report: answers[0].report, isGiven: areGiven)]
+            }
+            survey.answers += answers
+            for part in parts { survey.failures.merge(part.failures) { $1 } }
+            let denied = parts.first(where: \.isDenied)
+            if denied != nil { survey.isDenied = true }
+            if answers.isEmpty { survey.failures[address] = (denied ?? parts.first)?.failures.values.first }
+        }
+    }
+
+    private func survey(of address: DqliteAddress, isGiven: Bool) async -> ClusterSurvey {
+        do {
+            let report = try await self.report(of: address)
+            return ClusterSurvey(answers: [.init(address: address, report: report, isGiven: isGiven)])
+        } catch {
+            return ClusterSurvey(failures: [address: Self.reason(for: error)], isDenied: error.isDenied)
+        }
+    }
+
+    /// Returns an address for each IP address of a host that has several, at most ``maximumTargets``. Otherwise,
+    /// returns the address itself. With TLS, a node at any of them may have a certificate for the name.
+    private func targets(of address: DqliteAddress) async -> [DqliteAddress] {
+        guard self.configuration.dial == nil, let host = address.host, let port = address.port else { return [address] }
+        let found = HostResolver.shared.addresses(
+            of: host, waitingAtMost: TimeAmount(Self.timeout), on: self.eventLoopGroup.next())
+        // If the lookup fails, the connection to the name reports why.
+        let hosts = Set((try? await found.get())?.compactMap(\.ipAddress) ?? []).sorted()
+        return hosts.count > 1 ? hosts.prefix(Self.maximumTargets).map { .hostname($0, port: port) } : [address]
+    }
+
+    /// Runs a closure for all addresses at the same time, and returns the results in their order.
+    private static func map<Value: Sendable>(
+        _ addresses: [DqliteAddress], _ body: @escaping @Sendable (DqliteAddress) async -> Value
+    ) async -> [Value] {
+        // Swift 6.3.1 crashes in optimized builds if tasks return tuples with generic results.
+        let results = Monitor([Value?](repeating: nil, count: addresses.count))
+        await withDiscardingTaskGroup { group in
+            for (position, address) in addresses.enumerated() {
+                group.addTask {
+                    let value = await body(address)
+                    results.withLock { $0[position] = value }
+                }
             }
         }
+        return results.withLock { $0.compactMap(\.self) }
     }
 
     func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {

@@ -7,7 +7,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
 
         /// The member responds, and has the data that its role requires.
         public static let healthy = Health(description: "healthy")
-        /// The member has more than 1,000 entries to apply, needs a snapshot, or does not have its vote yet.
+        /// The member has stored none of the committed entries that it lacks for 5 seconds, has more than 1,000 entries
+        /// to apply, needs a snapshot, or does not have its vote yet.
         public static let lagging = Health(description: "lagging")
         /// The member's data is damaged or lost, or its disk is full.
         public static let failing = Health(description: "failing")
@@ -111,6 +112,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
     public var continuousBackup: ContinuousBackup?
     /// The addresses at which the caller has reached nodes that were removed from the cluster.
     public var removedNodes: [String] = []
+    /// The other given addresses at which the caller has reached nodes that the leader does not list as members.
+    public var unjoinedNodes: [String] = []
     /// A sentence about the state of the cluster, followed by advice if something is wrong.
     public var summary = ""
     /// The address at which the caller has reached the leader.
@@ -123,7 +126,7 @@ public struct DqliteClusterStatus: Hashable, Sendable {
 
     /// Whether the cluster is not healthy, or the status has any warning, such as a backup that fails or is behind.
     public var needsAttention: Bool {
-        if !self.isHealthy || !self.removedNodes.isEmpty { return true }
+        if !self.isHealthy || !self.removedNodes.isEmpty || !self.unjoinedNodes.isEmpty { return true }
         if let backup = self.continuousBackup, backup.isBehind || backup.error != nil { return true }
         return self.members.contains { member in
             let problems: [String?] = [member.problem, member.backupError, member.securityWarning]

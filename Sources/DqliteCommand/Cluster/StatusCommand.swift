@@ -8,10 +8,11 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Show the members of a cluster, their health, and the databases.",
         discussion: """
             Works without a leader. The exit status is 0 only if the cluster has a leader and all voters are healthy.
+            The command asks all IP addresses of each name, and fails if they belong to several clusters.
 
             JSON has the keys healthy, needs_attention (whether --strict fails), summary, cluster, leader, \
-            tolerable_failures, version (of the cluster), members, databases, continuous_backup, and removed_nodes. A \
-            key is absent if its value is unknown, and IDs are strings.
+            tolerable_failures, version (of the cluster), members, databases, continuous_backup, removed_nodes, and \
+            unjoined_nodes. A key is absent if its value is unknown, and IDs are strings.
 
             A member has id, address, role, leader, automatic, health, problem, lag, last_contact_seconds, version \
             (its release), disk_free_bytes, disk_size_bytes, backup_age_seconds, backup_error, tls_mode, \
@@ -33,7 +34,7 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(help: "Show the status every second, until you press Ctrl-C.")
     var watch = false
 
-    @Flag(help: "Also fail after any warning, for example about a backup, a certificate, or a standby.")
+    @Flag(help: "Also fail after any warning, for example about a missing member, a backup, or a certificate.")
     var strict = false
 
     func run() async throws {

@@ -69,6 +69,7 @@ struct StatusJSON: Encodable {
     var databases: [Database] = []
     var continuousBackup: ContinuousBackup?
     var removedNodes: [String]?
+    var unjoinedNodes: [String]?
 
     init(failure: String) { self.summary = failure }
 
@@ -102,6 +103,7 @@ struct StatusJSON: Encodable {
                 lagSeconds: backup.lag.map { $0 / .seconds(1) }, behind: backup.isBehind, error: backup.error)
         }
         if !status.removedNodes.isEmpty { self.removedNodes = status.removedNodes }
+        if !status.unjoinedNodes.isEmpty { self.unjoinedNodes = status.unjoinedNodes }
     }
 }
 

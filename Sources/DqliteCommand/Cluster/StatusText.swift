@@ -78,6 +78,7 @@ extension DqliteClusterStatus {
                 lines.append("\(member.address) has failed to save a backup: \(error).")
             }
         }
+        lines += self.unjoinedNodes.map { "\($0) responds, but is not a member of the cluster; its log says why." }
         return lines + self.removedNodes.map { "\($0) was removed from the cluster; use the addresses of the members." }
     }
 

@@ -74,7 +74,7 @@ extension DataDirectory {
             if configuration.bootstraps(as: node.id), log.isPristine, !self.isRepairing {
                 let server = Configuration.Server(
                     id: NodeID(node.id), address: node.address, role: .voter, directory: node.directory)
-                let first = Configuration(cluster: .new(), servers: [server], version: node.version)
+                let first = Configuration(cluster: .newEmpty(), servers: [server], version: node.version)
                 try log.bootstrap(first.withAutomaticRoles)
             }
         } catch {

@@ -124,7 +124,7 @@ final class Member: Sendable {
         self.reporter = Reporter(
             member: member, data: data, backup: self.backup, schedule: surroundings.schedule,
             definitions: surroundings.definitions, security: surroundings.security,
-            leaderSettings: configuration.leaderSettings)
+            leaderSettings: configuration.leaderSettings, founders: founders)
     }
 
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.
@@ -206,6 +206,7 @@ final class Member: Sendable {
             },
             Duty(name: "members") { try await self.changes.watchMembers(listedIn: self.enrollment.founders) },
             Duty(name: "removal") { try await self.enrollment.watchForRemoval() },
+            Duty(name: "other clusters") { try await self.enrollment.watchForOtherClusters() },
             Duty(name: "version") { try await self.versions.raiseWhenDue() },
             Duty(name: "scan") { try await self.scan.scanSlowly() },
             Duty(name: "comparison") { try await self.copies.compareCopiesRegularly() },

@@ -18,6 +18,8 @@ struct MemberState: Equatable, Sendable {
     var disputedDatabases: Set<DatabaseKey> = []
     /// The former cluster of this node, or `nil` unless the node has learned that it was removed.
     var removal: Removal?
+    /// The addresses in this node's list of members at which it has just reached nodes of other clusters.
+    var foreignNodes: [String] = []
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
     /// Whether the directory has another ID than this member uses, so that a new member must start.

@@ -188,7 +188,7 @@ private final class ByteLimit: ChannelInboundHandler {
             _ = try await members[0].node.waitUntilReady()
             let addresses = members.map(\.configuration.address)
             try await members[0].restart { $0.start = .members(addresses) }
-            _ = try await members[0].node.waitUntilReady()
+            try await within(.seconds(20)) { members[0].hasLogged("Fewer nodes") }
             let warnings = members[0].log.events.withLock { $0.filter { $0.level == .warning } }
             #expect(warnings.map(\.message) == ["Fewer nodes than configured have the data; start the others"])
             #expect(warnings.first?.metadata["dqlite.members"] == "1 of 3")
@@ -269,18 +269,6 @@ private final class ByteLimit: ChannelInboundHandler {
             try await self.waitForVoters(members)
             try await self.withClient(members) { client async throws in #expect(try await self.rows(client) == [7]) }
             #expect(retired.node.status?.servers.count == 1)
-        }
-    }
-
-    @Test func formerMemberStopsBesideItsRecoveredCluster() async throws {
-        try await self.withMembers { members in
-            try await self.waitForVoters(members)
-            for member in members { await member.stop() }
-            try await DqliteNode(configuration: members[0].configuration, logger: Self.logger).recover()
-            try await members[0].restart { $0.start = .bootstrap }
-            _ = try await members[0].node.waitUntilReady()
-            try await members[1].restart()
-            #expect(await members[1].failure()?.message.contains("different clusters") == true)
         }
     }
 

@@ -121,8 +121,9 @@ import Testing
         (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
         (message.report.capacity.log, message.report.capacity.files) = (3000, .max)
         (message.report.capacity.reservesGrowth, message.report.urges) = (true, true)
+        message.report.capacity.isReceiving = true
         let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
-        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_00f0)
+        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_01f0)
         guard case .round(let mark) = try RaftCodec.message(frame) else {
             throw SnapshotError(.malformed, "the report is missing")
         }

@@ -1374,6 +1374,16 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._leaderSettings = newValue}
   }
 
+  public var missingMembers: UInt64 {
+    get {_storage._missingMembers}
+    set {_uniqueStorage()._missingMembers = newValue}
+  }
+
+  public var foreignNodes: [String] {
+    get {_storage._foreignNodes}
+    set {_uniqueStorage()._foreignNodes = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1461,6 +1471,8 @@ public nonisolated struct Dqlite_MemberReport: Sendable {
   public var damaged: Bool = false
 
   public var connectionError: String = String()
+
+  public var stallMs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4041,7 +4053,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -4075,6 +4087,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _warnings: [String] = []
     var _waiting: Bool = false
     var _leaderSettings: [Dqlite_LeaderSetting] = []
+    var _missingMembers: UInt64 = 0
+    var _foreignNodes: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4116,6 +4130,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _warnings = source._warnings
       _waiting = source._waiting
       _leaderSettings = source._leaderSettings
+      _missingMembers = source._missingMembers
+      _foreignNodes = source._foreignNodes
     }
   }
 
@@ -4165,6 +4181,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 33: try { try decoder.decodeRepeatedStringField(value: &_storage._warnings) }()
         case 34: try { try decoder.decodeSingularBoolField(value: &_storage._waiting) }()
         case 40: try { try decoder.decodeRepeatedMessageField(value: &_storage._leaderSettings) }()
+        case 41: try { try decoder.decodeSingularUInt64Field(value: &_storage._missingMembers) }()
+        case 42: try { try decoder.decodeRepeatedStringField(value: &_storage._foreignNodes) }()
         default: break
         }
       }
@@ -4270,6 +4288,12 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._leaderSettings.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._leaderSettings, fieldNumber: 40)
       }
+      if _storage._missingMembers != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._missingMembers, fieldNumber: 41)
+      }
+      if !_storage._foreignNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._foreignNodes, fieldNumber: 42)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -4310,6 +4334,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._warnings != rhs_storage._warnings {return false}
         if _storage._waiting != rhs_storage._waiting {return false}
         if _storage._leaderSettings != rhs_storage._leaderSettings {return false}
+        if _storage._missingMembers != rhs_storage._missingMembers {return false}
+        if _storage._foreignNodes != rhs_storage._foreignNodes {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -4456,7 +4482,7 @@ nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, Swif
 
 nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".MemberReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{1}role\0\u{3}awaits_vote\0\u{1}automatic\0\u{1}follows\0\u{1}lag\0\u{3}silence_ms\0\u{3}needs_snapshot\0\u{1}damaged\0\u{3}connection_error\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{1}role\0\u{3}awaits_vote\0\u{1}automatic\0\u{1}follows\0\u{1}lag\0\u{3}silence_ms\0\u{3}needs_snapshot\0\u{1}damaged\0\u{3}connection_error\0\u{3}stall_ms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4475,6 +4501,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
       case 9: try { try decoder.decodeSingularBoolField(value: &self.needsSnapshot) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.damaged) }()
       case 11: try { try decoder.decodeSingularStringField(value: &self.connectionError) }()
+      case 12: try { try decoder.decodeSingularUInt64Field(value: &self.stallMs) }()
       default: break
       }
     }
@@ -4514,6 +4541,9 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.connectionError.isEmpty {
       try visitor.visitSingularStringField(value: self.connectionError, fieldNumber: 11)
     }
+    if self.stallMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.stallMs, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4529,6 +4559,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.needsSnapshot != rhs.needsSnapshot {return false}
     if lhs.damaged != rhs.damaged {return false}
     if lhs.connectionError != rhs.connectionError {return false}
+    if lhs.stallMs != rhs.stallMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

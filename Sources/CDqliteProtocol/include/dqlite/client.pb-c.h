@@ -1738,6 +1738,15 @@ struct  Dqlite__NodeReport
    */
   size_t n_leader_settings;
   Dqlite__LeaderSetting **leader_settings;
+  /*
+   * How many fewer members have the data than the node's list of members demands. Zero if it has no list.
+   */
+  uint64_t missing_members;
+  /*
+   * The addresses in the node's list of members at which it has just reached nodes of other clusters.
+   */
+  size_t n_foreign_nodes;
+  char **foreign_nodes;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1745,7 +1754,7 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
 
 
 /*
@@ -1882,10 +1891,15 @@ struct  Dqlite__MemberReport
    * A human-readable reason why the leader's last attempt to connect failed, or empty.
    */
   char *connection_error;
+  /*
+   * Milliseconds for which the member has responded and has lacked a committed entry, without storing any entry. The
+   * time in which entries or a snapshot are on their way to it does not count.
+   */
+  uint64_t stall_ms;
 };
 #define DQLITE__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__member_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0 }
 
 
 /*

@@ -295,7 +295,8 @@ struct  Dqlite__RoundMark
    * can grow. Each is one more than the size in KiB, or zero if it is not known. Bit 6 means that the sender reserves
    * the growth of an entry before it acknowledges the entry. The second size then excludes that growth, and includes
    * what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that
-   * space.
+   * space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and is receiving a message
+   * with further ones.
    */
   uint64_t flags;
   /*

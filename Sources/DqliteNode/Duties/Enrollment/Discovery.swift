@@ -1,6 +1,7 @@
 import DqliteRaft
 import DqliteTransport
 import NIOCore
+import NIOPosix
 
 #if canImport(Glibc)
     import Glibc
@@ -41,19 +42,41 @@ struct Discovery: Sendable {
 
     /// Returns the nodes at the current addresses. Blocks until DNS responds.
     func founders(now: ContinuousClock.Instant) -> Founders {
-        // If the nodes have both IPv4 and IPv6 addresses, use those of one kind, so that each node appears only once.
-        let isIPv6 = self.own.host?.contains(":") ?? false
-        let found = self.names.flatMap { name in
-            (self.settings.resolve ?? Self.resolve)(name.host ?? "").filter { $0.contains(":") == isIPv6 }
-                .map { DqliteAddress.hostname($0, port: name.port ?? 0).description }
-        }
-        let addresses = Set(found).sorted()
+        let addresses = self.addresses(self.names.map { (self.settings.resolve ?? Self.resolve)($0.host ?? "") })
         var next = self
         let since = self.last.flatMap { $0.addresses == addresses ? $0.since : nil } ?? now
         next.last = (addresses, since)
         return Founders(
             addresses.map { Founders.Founder(address: $0, role: .voter) }, discovery: next,
             obstacle: self.obstacle(addresses, for: now - since))
+    }
+
+    /// Returns the nodes at the current addresses, or at the last known ones if DNS fails. They cannot form a cluster.
+    /// A slow DNS neither blocks a thread of the node nor delays its shutdown.
+    func knownFounders() async -> Founders {
+        var hosts: [[String]] = []
+        for name in self.names.map({ $0.host ?? "" }) {
+            if let resolve = self.settings.resolve {
+                hosts.append(resolve(name))
+            } else {
+                let found = HostResolver.shared.addresses(
+                    of: name, waitingAtMost: .seconds(2), on: PeerEventLoop.group.next())
+                hosts.append((try? await found.getUnlessCanceled())?.compactMap(\.ipAddress) ?? [])
+            }
+        }
+        let list = self.addresses(hosts).map { Founders.Founder(address: $0, role: .voter) }
+        return Founders(list, discovery: self, obstacle: "the addresses may be old")
+    }
+
+    /// - Parameter hosts: The IP addresses of each name.
+    private func addresses(_ hosts: [[String]]) -> [String] {
+        // If the nodes have both IPv4 and IPv6 addresses, use those of one kind, so that each node appears only once.
+        let isIPv6 = self.own.host?.contains(":") ?? false
+        let found = zip(self.names, hosts).flatMap { name, hosts in
+            hosts.filter { $0.contains(":") == isIPv6 }
+                .map { DqliteAddress.hostname($0, port: name.port ?? 0).description }
+        }
+        return Set(found).sorted()
     }
 
     private func obstacle(_ addresses: [String], for duration: Duration) -> String? {

@@ -25,7 +25,9 @@ struct Forming: Sendable {
             }
             self.member.greeter.setList(checksum: founders.checksum)
             let start = ContinuousClock.now
-            let responses = self.withoutForeignNodes(await self.member.introduce(toAll: founders.list.map(\.address)))
+            let greetings = await self.member.introduce(toAll: founders.list.map(\.address))
+            if let reason = founders.reasonToGiveWay(to: greetings, as: self.member) { throw reason }
+            let responses = self.withoutForeignNodes(greetings)
             // Read this node's own state last, because another node may create the cluster while this node waits for
             // responses.
             var own = PeerHello()
@@ -54,12 +56,11 @@ struct Forming: Sendable {
                     return true
                 }
                 try await self.member.waitForConfiguration(as: role)
-                self.reportMissingMembers(founders)
                 return true
             case .form where founders.discovery?.isRecent(since: start, now: .now) == false:
                 reason = "the other nodes have responded too late"
             case .form(var configuration):
-                let cluster = ClusterID.new()
+                let cluster = ClusterID.newEmpty()
                 configuration.cluster = cluster
                 if self.member.greeter.found(cluster) {
                     self.member.driver.append(.form(configuration.withAutomaticRoles))
@@ -77,33 +78,22 @@ struct Forming: Sendable {
         }
     }
 
-    /// Logs and omits the nodes of other clusters, if this node has shared its own cluster with another node (rule 39).
+    /// Logs and omits the nodes of other clusters that are no reason for this node to stop (rule 39).
     private func withoutForeignNodes(_ responses: [String: PeerHello]) -> [String: PeerHello] {
         let greeter: Greeter = self.member.greeter
-        let own: ClusterID?
-        if self.member.driver.view.configuration.servers.contains(where: { $0.id != self.member.id }) {
-            own = greeter.configuredCluster
-        } else {
-            // A node in repair has no configuration, but its old files name its cluster.
-            own = responses.values.compactMap(\.cluster).first { $0 == greeter.node.formerCluster }
-        }
-        guard let own else { return responses }
+        let configured = greeter.configuredCluster
+        // A node in repair has no configuration, but its old files name its cluster.
+        let former = responses.values.compactMap(\.cluster).first { $0 == greeter.node.formerCluster }
+        guard let own = configured ?? former else { return responses }
+        let isShared = self.member.driver.view.configuration.servers.contains { $0.id != self.member.id }
         return responses.filter { address, node in
-            // Do not ignore a cluster that `dqlite recover` has made from this node's own. It has replaced this one, so
-            // this node has to stop, or both clusters would accept writes.
-            guard let cluster = node.cluster, cluster != own, !cluster.isRecovered(from: own) else { return true }
-            greeter.log(PeerError.otherCluster(cluster, own: own), about: address)
-            return false
+            guard let cluster = node.cluster, cluster != own else { return true }
+            // A node that runs alone cannot tell whether an unrelated cluster is the right one, and a node in repair
+            // must not help a cluster that a recovery may have replaced.
+            let isConflict =
+                configured == nil ? cluster.isRecovered(from: own) : !isShared && !cluster.isRelated(to: own)
+            if !isConflict { greeter.log(PeerError.otherCluster(cluster, own: own), about: address) }
+            return isConflict
         }
-    }
-
-    /// Logs a warning if fewer nodes than configured have the data. For example, a node that ran alone before accepts
-    /// writes immediately, although no other node has a copy yet.
-    private func reportMissingMembers(_ founders: Founders) {
-        let holders = self.member.driver.view.configuration.servers.count { $0.role != .spare && !$0.awaitsVote }
-        guard holders < founders.copies else { return }
-        self.member.logger.warning(
-            "Fewer nodes than configured have the data; start the others",
-            metadata: ["dqlite.members": "\(holders) of \(founders.copies)"])
     }
 }

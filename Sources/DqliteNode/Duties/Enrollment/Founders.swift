@@ -28,17 +28,20 @@ struct Founders: Sendable {
     let discovery: Discovery?
     /// The reason why these nodes cannot form a cluster yet, or `nil`. They can still join one.
     private let obstacle: String?
-    /// The checksum of the list, or zero if this node cannot form a cluster yet. Nodes with different checksums do not
-    /// form a cluster.
-    let checksum: UInt64
+    /// The checksum of the list, even if it cannot form a cluster.
+    let listChecksum: UInt64
 
     init(_ list: [Founder], discovery: Discovery? = nil, obstacle: String? = nil) {
         self.list = list.sorted { $0.address < $1.address }
         self.discovery = discovery
         self.obstacle = obstacle
         let lines = self.list.map { "\($0.address) \($0.id ?? 0) \($0.role.rawValue)\n" }
-        self.checksum = obstacle == nil ? Self.number(from: lines.joined()) : 0
+        self.listChecksum = Self.number(from: lines.joined())
     }
+
+    /// The checksum of the list, or zero if this node cannot form a cluster yet. Nodes with different checksums do not
+    /// form a cluster.
+    var checksum: UInt64 { self.obstacle == nil ? self.listChecksum : 0 }
 
     /// The number of nodes that store the data when all of them are running.
     var copies: Int { self.discovery?.count ?? self.list.count { $0.role != .spare } }

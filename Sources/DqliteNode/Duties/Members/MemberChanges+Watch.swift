@@ -3,34 +3,67 @@ import DqliteRaft
 import Logging
 
 extension MemberChanges {
-    /// Warns about silent members and unlisted voters, and replaces absent voters. Runs until the task is canceled.
+    /// Warns about faulty, missing, and unlisted members, and replaces absent voters. Runs until the task is canceled.
     func watchMembers(listedIn founders: Founders?) async throws {
-        let consensus = self.consensus
-        var silent = SilentMembers(electionTimeout: consensus.electionTimeout)
-        var unlisted: (addresses: [String], since: ContinuousClock.Instant?) = ([], nil)
+        let (consensus, logger) = (self.consensus, self.member.logger)
+        var silent = FaultyMembers(.silence, electionTimeout: consensus.electionTimeout)
+        var stalled = FaultyMembers(.stall, electionTimeout: consensus.electionTimeout)
+        var unlisted = Lasting<[String]>([])
+        var missing = Lasting(0)
         while true {
             try await Task.sleep(for: max(.milliseconds(100), min(.seconds(1), consensus.replacementDelay / 4)))
             let report = try await self.member.reportOfRaft()
-            silent.log(report, to: self.member.logger)
+            silent.log(report, to: logger)
+            stalled.log(report, to: logger)
             await self.replaceAbsentVoter(report)
 
-            // Warn only about a difference that lasts. A node that catches up passes through old configurations, and
-            // the cluster needs a moment to record a member's new address.
-            let addresses =
-                founders?.unlistedVoters(in: self.member.driver.view.configuration, own: self.member.id) ?? []
-            if addresses != unlisted.addresses { unlisted = (addresses, .now) }
-            guard !addresses.isEmpty, let since = unlisted.since, .now - since >= .seconds(5) else { continue }
-            unlisted.since = nil
-            self.member.logger.warning(
-                """
-                The cluster has voters that this node's list of members lacks; add them to the list, or remove them \
-                with "dqlite member remove"
-                """, metadata: ["dqlite.members": "\(addresses.joined(separator: ", "))"])
+            guard let founders else { continue }
+            let addresses = founders.unlistedVoters(in: self.member.driver.view.configuration, own: self.member.id)
+            if unlisted.hasJustLasted(addresses), !addresses.isEmpty {
+                logger.warning(
+                    """
+                    The cluster has voters that this node's list of members lacks; add them to the list, or remove \
+                    them with "dqlite member remove"
+                    """, metadata: ["dqlite.members": "\(addresses.joined(separator: ", "))"])
+            }
+            // A node that is not a member yet logs what it waits for.
+            let count = self.member.isMember ? founders.missingMembers(of: self.member) : 0
+            if missing.hasJustLasted(count), count > 0 {
+                logger.warning(
+                    "Fewer nodes than configured have the data; start the others",
+                    metadata: ["dqlite.members": "\(founders.copies - count) of \(founders.copies)"])
+            }
         }
     }
 }
 
+/// Tells a difference that lasts from one that passes. A node that catches up goes through old configurations, and the
+/// cluster needs a moment to record a new member or a new address.
+private struct Lasting<Value: Equatable> {
+    private var value: Value
+    private var since: ContinuousClock.Instant?
+
+    init(_ value: Value) { self.value = value }
+
+    /// Returns `true` once for each new value, when it has stayed the same for 5 seconds.
+    mutating func hasJustLasted(_ value: Value) -> Bool {
+        if exchange(&self.value, with: value) != value { self.since = .now }
+        guard let since, .now - since >= .seconds(5) else { return false }
+        self.since = nil
+        return true
+    }
+}
+
 extension Founders {
+    /// Returns how many fewer nodes have the data than this list demands. For example, a node that ran alone before
+    /// accepts writes immediately, although no other node has a copy yet.
+    func missingMembers(of member: Membership) -> Int {
+        // A spare and a removed node receive no configuration.
+        guard self.role(of: member.address) != .spare, member.state.current.removal == nil else { return 0 }
+        let holders = member.driver.view.configuration.servers.count { $0.role != .spare && !$0.awaitsVote }
+        return max(0, self.copies - holders)
+    }
+
     /// Returns the addresses of the voters that this list lacks. If the list comes from DNS, only the number of members
     /// is reliable, so the result contains all voters if there are too many, and none otherwise.
     func unlistedVoters(in configuration: Configuration, own: NodeID) -> [String] {

@@ -125,7 +125,7 @@ final class DataReplacement: Sendable {
                         """
                         A leader lists no member with the ID or the address of this node; if the node has a new \
                         address, start it once with the --id that "dqlite member list" shows; if it was removed, \
-                        move its data directory away
+                        move its data directory aside, and keep it
                         """, metadata: ["server.address": "\(members?.leader ?? address)"])
                 }
                 return false

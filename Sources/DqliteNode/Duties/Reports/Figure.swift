@@ -43,6 +43,15 @@ struct Figure: Sendable {
         Figure(
             label: "dqlite_node_voters", "The number of voters",
             value: { Double($0.members.count { $0.role == .voter }) }),
+        Figure(
+            label: "dqlite_node_missing_members", "How many fewer nodes have the data than the node's list demands",
+            value: { Double($0.missingMembers) }),
+        Figure(
+            label: "dqlite_node_foreign_nodes", "The nodes of other clusters at the addresses of the node's list",
+            value: { Double($0.foreignNodes.count) }),
+        Figure(
+            label: "dqlite_node_warnings", "The number of warnings that the node adds to the status",
+            value: { Double($0.warnings.count) }),
         Figure(label: "dqlite_node_databases", "The number of databases", value: { Double($0.databases.count) }),
         Figure(
             label: "dqlite_node_database_bytes", "The size of all databases",
@@ -84,6 +93,9 @@ struct Figure: Sendable {
         Figure(
             label: "dqlite_member_silence_seconds", "The time since a member last responded to this leader",
             member: { Double($0.silenceMilliseconds) / 1000 }),
+        Figure(
+            label: "dqlite_member_stall_seconds", "The time for which a member has responded, but has stored nothing",
+            member: { Double($0.stallMilliseconds) / 1000 }),
         Figure(
             label: "dqlite_member_lag_entries", "The number of committed entries that a member lacks",
             member: { Double($0.lag) }),

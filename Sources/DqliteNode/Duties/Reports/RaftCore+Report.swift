@@ -29,6 +29,7 @@ extension RaftCore {
             member.damaged = !peer.isHealthy
             member.lag = report.commitIndex - min(report.commitIndex, peer.stored.rawValue)
             member.silenceMilliseconds = self.silence(of: peer, now: now).wholeMilliseconds
+            member.stallMilliseconds = self.followerStalls[peer.id].wholeMilliseconds
             return member
         }
         return report
@@ -71,6 +72,7 @@ extension Membership {
 extension MemberReport {
     var id: UInt64 { self.serverID }
     var silence: Duration { .milliseconds(self.silenceMilliseconds) }
+    var stall: Duration { .milliseconds(self.stallMilliseconds) }
     /// Whether the member is a voter, or is about to become one.
     var hasSeat: Bool { self.role == .voter || self.awaitsVote }
 }

@@ -14,6 +14,7 @@ struct Reporter: Sendable {
     let definitions: LoadedDefinitions
     let security: NodeSecurity?
     let leaderSettings: [LeaderSetting]
+    let founders: Founders?
 
     /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
     func report(countsFreePages: Bool) async throws -> NodeReport {
@@ -31,6 +32,7 @@ struct Reporter: Sendable {
             report.describeMachine(of: self.data.directory.path)
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
             if report.serving { report.warnings += self.moveWarnings }
+            self.compareWithList(&report)
             report.leaderSettings = self.leaderSettings
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
@@ -40,6 +42,23 @@ struct Reporter: Sendable {
             report.logSize = UInt64(self.data.log.status.size)
             report.databases = (try? self.data.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report
+        }
+    }
+
+    /// Adds the differences between the cluster and this node's list of members. They are warnings too, so that the
+    /// commands of older releases show them.
+    private func compareWithList(_ report: inout NodeReport) {
+        guard let founders else { return }
+        let missing = founders.missingMembers(of: self.member)
+        report.missingMembers = UInt64(missing)
+        if missing > 0 {
+            report.warnings.append(
+                "only \(founders.copies - missing) of its \(founders.copies) configured members have the data; start "
+                    + "the others, or if you have removed them, correct --members or --member-count")
+        }
+        report.foreignNodes = self.member.state.current.foreignNodes
+        report.warnings += report.foreignNodes.map {
+            "a node of another cluster runs at \($0), which is in its list of members; \(Greeter.advice)"
         }
     }
 

@@ -226,6 +226,9 @@ package struct RaftCore: Sendable {
     private(set) var lastContact: [NodeID: MonotonicInstant] = [:]
     /// When this leader began to contact each peer.
     private(set) var firstAttempt: [NodeID: MonotonicInstant] = [:]
+    private(set) var followerStalls = FollowerStalls()
+    /// When a part of a message with entries last arrived.
+    private var lastPart: MonotonicInstant?
     /// The databases no longer need the log up to this index.
     var released = LogIndex.zero
     /// Whether the databases have released entries since the log was last truncated.
@@ -255,7 +258,9 @@ package struct RaftCore: Sendable {
             self.leaderless?.received(message, from: sender, self.raft.configuration, now: now)
             self.note(sender, isRestored: message.report.isRestored)
             self.raft.step(message, from: sender)
-        case .contact(let node): self.raft.contact(from: node)
+        case .contact(let node):
+            self.lastPart = now
+            self.raft.contact(from: node)
         case .unreachable(let node):
             guard self.raft.cannotReach(node) else { break }
             self.actions.greetings = self.raft.configuration.voters.filter { $0 != node && $0 != self.raft.id }
@@ -493,6 +498,10 @@ package struct RaftCore: Sendable {
         let peers = self.raft.peers
         for peer in peers where peer.isRecentlyActive { self.lastContact[peer.id] = now }
         self.firstAttempt = peers.reduce(into: [:]) { $0[$1.id] = self.firstAttempt[$1.id] ?? now }
+        self.followerStalls.tick(
+            peers, committed: self.raft.commitIndex, interval: self.settings.raft.tickInterval, now: now)
+        let getsParts = self.lastPart.map { now - $0 < self.settings.electionTimeout } ?? false
+        self.raft.capacity.isReceiving = getsParts && self.raft.durableIndex == self.raft.lastIndex
         self.searchLeader(now: now)
         self.awaitFirstCommit(now: now)
         self.storage.retry()

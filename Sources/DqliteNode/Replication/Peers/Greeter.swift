@@ -67,6 +67,9 @@ package final class Greeter: Sendable {
         var confirmed: Configuration?
         /// The checksum of the node's current list of members, or zero if it has none.
         var listChecksum: UInt64
+        /// The checksum of the list that this node has now as a member, or zero. Unlike the other checksum, it does not
+        /// say that the list could form a cluster.
+        var memberListChecksum: UInt64 = 0
         /// When the last error about each address was logged.
         var logged: [String: ContinuousClock.Instant] = [:]
         /// The last nodes that had the same data directory, and when they have responded.
@@ -152,6 +155,9 @@ package final class Greeter: Sendable {
     /// Sets the checksum of the node's current list of members.
     func setList(checksum: UInt64) { self.state.withLock { $0.listChecksum = checksum } }
 
+    /// Sets the checksum from which a node of an earlier cluster learns that it has the same list (rule 39).
+    func setMemberList(checksum: UInt64) { self.state.withLock { $0.memberListChecksum = checksum } }
+
     /// Reports a node of the same cluster that runs with the same data directory (rule 75).
     func noteCopy(_ node: PeerHello) {
         self.state.withLock { state in
@@ -193,7 +199,10 @@ package final class Greeter: Sendable {
         hello.directoryID = self.node.directory.rawValue
         // A node without data of its cluster is no reason for a recovered one to stop.
         let isJoining = hello.cluster != self.configuredCluster
-        hello.listChecksum = self.node.isRepairing || isJoining ? 0 : self.state.withLock { $0.listChecksum }
+        let checksum = self.state.withLock {
+            side == .accepting && $0.memberListChecksum != 0 ? $0.memberListChecksum : $0.listChecksum
+        }
+        hello.listChecksum = self.node.isRepairing || isJoining ? 0 : checksum
         hello.nonce = (0..<Greeting.nonceSize).map { _ in UInt8.random(in: 0...255, using: &random) }
         hello.address = self.node.address
         hello.newestVersion = UInt64(self.node.version.rawValue)
@@ -253,23 +262,30 @@ package final class Greeter: Sendable {
         if !isConfigured, theirs.isRecovered(from: own) { throw .recovered }
         if expectsThisNode, isAlone, theirs.created < own.created {
             let reason =
-                "node \(other.serverID) at \(other.address) belongs to an older cluster, of which this node was a "
-                + "member before it lost its data and created another cluster; to return to the older one, move "
-                + "the data directory away, and start the node with --join \(other.address)"
+                "node \(other.serverID) at \(other.address) belongs to an older cluster, which has a member with this "
+                + "node's ID; either this node has lost its data and created another cluster, or it has a restored "
+                + "backup while the older cluster still runs; \(Self.advice)"
             self.failed(DqliteNodeError(.engine, reason))
         }
-        if side == .accepting, isAlone, other.listChecksum != 0, other.listChecksum == listChecksum {
+        // After a recovery, only the old cluster stops, and only when it has dialed this address itself (rule 39).
+        if side == .accepting, isAlone, other.listChecksum != 0, other.listChecksum == listChecksum,
+            !theirs.isRelated(to: own)
+        {
             // Stop this node too. The other node stops for the same reason, possibly before this node can contact it.
             self.failed(DqliteNodeError(.engine, Self.conflict(other.address, self.node.address)))
         }
         throw .otherCluster(theirs, own: own)
     }
 
+    /// The end of each message about two clusters. No node knows which of them has the data that matters.
+    static let advice =
+        "keep the data directories of both clusters, because each may have writes that the other lacks, and see "
+        + #""Two clusters" in docs/recovery.md"#
+
     /// Returns the error for two nodes in the list that belong to different clusters.
     static func conflict(_ one: String, _ other: String) -> String {
-        "the nodes at \(one) and \(other) belong to different clusters, possibly because each of them ran alone "
-            + "before; keep the data directory of the node whose data you need, move those of the other nodes away, "
-            + "and restart all nodes"
+        "the nodes at \(one) and \(other) belong to different clusters, possibly because one has a restored backup, "
+            + "or because each of them ran alone before; \(Self.advice)"
     }
 
     /// Throws if one of the nodes does not support the version of the cluster in which both are, or that one of them

@@ -210,8 +210,8 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
         case .itself: "this node has connected to itself"
         case .recovered: "the other node belongs to a recovered cluster, whose members will contact this node"
         case .sameID(let id):
-            "both nodes have the ID \(id); keep the one whose data you need, move the data directory of the other "
-                + "one aside, and start it again, with another ID if you have set it (--id)"
+            "both nodes have the ID \(id); if you have set it (--id), give the new node another one; if they belong to "
+                + "different clusters, \(Greeter.advice)"
         case .secret:
             "the nodes have different secrets; set the same secret on all nodes (--secret-file or DQLITE_SECRET)"
         case .noSecret:
@@ -232,8 +232,7 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
                 + "delete nothing, and see docs/recovery.md"
         case .otherCluster(let other, let own):
             "the other node belongs to cluster \(other), and this node to cluster \(own); that is harmless if "
-                + "one has a former address of the other cluster; otherwise, keep the node whose data "
-                + "you need, move the data directory of the other one aside, and start it again"
+                + "one has a former address of the other cluster; otherwise, \(Greeter.advice)"
         }
     }
 }

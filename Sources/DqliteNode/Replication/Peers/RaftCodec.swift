@@ -280,6 +280,7 @@ extension RoundMark {
     private static let logIsFull: UInt64 = 32
     private static let reservesGrowth: UInt64 = 64
     private static let urges: UInt64 = 128
+    private static let isReceiving: UInt64 = 256
     /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
     private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
     private static let sizeMask: UInt64 = 0xff_ffff
@@ -295,6 +296,7 @@ extension RoundMark {
             capacity.cannotApply = self.flags & Self.cannotApply != 0
             capacity.logIsFull = self.flags & Self.logIsFull != 0
             capacity.reservesGrowth = self.flags & Self.reservesGrowth != 0
+            capacity.isReceiving = self.flags & Self.isReceiving != 0
             capacity.log = size(at: Self.shifts.log)
             capacity.files = size(at: Self.shifts.files)
             return capacity
@@ -304,6 +306,7 @@ extension RoundMark {
             if newValue.cannotApply { self.flags |= Self.cannotApply }
             if newValue.logIsFull { self.flags |= Self.logIsFull }
             if newValue.reservesGrowth { self.flags |= Self.reservesGrowth }
+            if newValue.isReceiving { self.flags |= Self.isReceiving }
             self.flags |= bits(newValue.log) << Self.shifts.log | bits(newValue.files) << Self.shifts.files
         }
     }

@@ -26,6 +26,9 @@ public struct MemberReport: Hashable, Sendable {
     public var damaged: Bool
     /// A human-readable reason why the leader's last attempt to connect failed, or empty.
     public var connectionError: String
+    /// Milliseconds for which the member has responded and has lacked a committed entry, without storing any entry. The
+    /// time in which entries or a snapshot are on their way to it does not count.
+    public var stallMilliseconds: UInt64 = 0
 
     @inlinable
     public init(
@@ -76,6 +79,7 @@ extension MemberReport: ProtobufMessage {
         if self.needsSnapshot { size &+= 2 }
         if self.damaged { size &+= 2 }
         if !self.connectionError.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.connectionError.utf8.count) }
+        if self.stallMilliseconds != 0 { size &+= 1 &+ varintSize(self.stallMilliseconds) }
         return size
     }
 
@@ -94,6 +98,7 @@ extension MemberReport: ProtobufMessage {
         if self.needsSnapshot { writer.varint(1, key: ProtobufKey.needsSnapshot) }
         if self.damaged { writer.varint(1, key: ProtobufKey.damaged) }
         if !self.connectionError.isEmpty { writer.string(self.connectionError, key: ProtobufKey.connectionError) }
+        if self.stallMilliseconds != 0 { writer.varint(self.stallMilliseconds, key: ProtobufKey.stallMilliseconds) }
     }
 
     @inlinable
@@ -112,6 +117,7 @@ extension MemberReport: ProtobufMessage {
             case ProtobufKey.needsSnapshot: self.needsSnapshot = try reader.varint() != 0
             case ProtobufKey.damaged: self.damaged = try reader.varint() != 0
             case ProtobufKey.connectionError: self.connectionError = try reader.string()
+            case ProtobufKey.stallMilliseconds: self.stallMilliseconds = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -132,5 +138,6 @@ extension MemberReport {
         @inlinable public static var needsSnapshot: UInt32 { 72 }
         @inlinable public static var damaged: UInt32 { 80 }
         @inlinable public static var connectionError: UInt32 { 90 }
+        @inlinable public static var stallMilliseconds: UInt32 { 96 }
     }
 }

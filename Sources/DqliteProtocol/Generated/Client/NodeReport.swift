@@ -67,6 +67,10 @@ public struct NodeReport: Hashable, Sendable {
     public var waiting: Bool = false
     /// The settings that the node applies to the whole cluster while it leads, in a fixed order.
     public var leaderSettings: [LeaderSetting] = []
+    /// How many fewer members have the data than the node's list of members demands. Zero if it has no list.
+    public var missingMembers: UInt64 = 0
+    /// The addresses in the node's list of members at which it has just reached nodes of other clusters.
+    public var foreignNodes: [String] = []
 
     @inlinable
     public init(
@@ -161,6 +165,8 @@ extension NodeReport: ProtobufMessage {
         for element in self.warnings { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
         if self.waiting { size &+= 3 }
         for element in self.leaderSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.missingMembers != 0 { size &+= 2 &+ varintSize(self.missingMembers) }
+        for element in self.foreignNodes { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
         return size
     }
 
@@ -199,6 +205,8 @@ extension NodeReport: ProtobufMessage {
         for element in self.warnings { writer.string(element, key: ProtobufKey.warnings) }
         if self.waiting { writer.varint(1, key: ProtobufKey.waiting) }
         for element in self.leaderSettings { writer.message(element, key: ProtobufKey.leaderSettings) }
+        if self.missingMembers != 0 { writer.varint(self.missingMembers, key: ProtobufKey.missingMembers) }
+        for element in self.foreignNodes { writer.string(element, key: ProtobufKey.foreignNodes) }
     }
 
     @inlinable
@@ -248,6 +256,10 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.leaderSettings:
                 reader.reserveCapacity(of: &self.leaderSettings, key: key)
                 self.leaderSettings.append(try reader.nestedMessage())
+            case ProtobufKey.missingMembers: self.missingMembers = try reader.varint()
+            case ProtobufKey.foreignNodes:
+                reader.reserveCapacity(of: &self.foreignNodes, key: key)
+                self.foreignNodes.append(try reader.string())
             default: try reader.skip(key)
             }
         }
@@ -288,5 +300,7 @@ extension NodeReport {
         @inlinable public static var warnings: UInt32 { 266 }
         @inlinable public static var waiting: UInt32 { 272 }
         @inlinable public static var leaderSettings: UInt32 { 322 }
+        @inlinable public static var missingMembers: UInt32 { 328 }
+        @inlinable public static var foreignNodes: UInt32 { 338 }
     }
 }

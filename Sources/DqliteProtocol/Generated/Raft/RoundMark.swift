@@ -26,7 +26,8 @@ public struct RoundMark: Hashable, Sendable {
     /// databases can grow. Each is one more than the size in KiB, or zero if it is not known. Bit 6 means that the
     /// sender reserves the growth of an entry before it acknowledges the entry. The second size then excludes that
     /// growth, and includes what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting
-    /// entries without that space.
+    /// entries without that space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and
+    /// is receiving a message with further ones.
     public var flags: UInt64 = 0
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the

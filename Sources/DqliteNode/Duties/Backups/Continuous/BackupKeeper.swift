@@ -85,10 +85,28 @@ struct BackupKeeper: Sendable {
         }
     }
 
-    /// Why this follower could not store changes as the leader, or `nil` if no such reason is known.
+    /// Records the other clusters in the location of one that began empty, and logs when they appear. After the loss of
+    /// all disks, the nodes form such a cluster beside the backup of their data.
+    func note(otherClusters: Set<String>) {
+        let named = otherClusters.sorted().suffix(5).map(\.printable)
+        var former: [String] = []
+        self.status.change { former = exchange(&$0.otherClusters, with: named) }
+        guard former.isEmpty, !named.isEmpty else { return }
+        self.member.logger.warning(
+            "This cluster began empty, but its backup location has the history of another cluster",
+            metadata: ["dqlite.backup": "\(self.settings.place)", "clusters": "\(named.joined(separator: ", "))"])
+    }
+
+    /// A mistake that does not keep this node from storing changes now, or `nil` if none is known.
     var warning: String? {
         let status = self.status.current
-        return status.isLeading ? nil : status.errors[.listing].map { "it cannot use the continuous backup: \($0)" }
+        guard status.isLeading else {
+            return status.errors[.listing].map { "it cannot use the continuous backup: \($0)" }
+        }
+        guard !status.otherClusters.isEmpty else { return nil }
+        return "its cluster began empty, but the backup location has the history of "
+            + status.otherClusters.joined(separator: " and ")
+            + #"; see "The cluster is empty, but has a backup" in docs/recovery.md"#
     }
 
     /// Lists the storage until that has worked once. Otherwise, wrong keys would show only after a failover.

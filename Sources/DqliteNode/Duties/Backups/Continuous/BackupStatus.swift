@@ -16,6 +16,8 @@ struct BackupStatus: Equatable, Sendable {
     /// The time of the oldest moment that has not expired.
     var oldestTime: DqliteBackupTime?
     var errors: [Activity: String] = [:]
+    /// The other clusters that have a history in the location, if this one began without data.
+    var otherClusters: [String] = []
     /// Counts the requests for an early round, and those that are done.
     var requested = 0
     var served = 0

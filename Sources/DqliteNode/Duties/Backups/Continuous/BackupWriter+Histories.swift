@@ -12,7 +12,10 @@ extension BackupWriter {
     ///
     /// Only a round of a later term needs a quorum for that, so a leader without one can still store its last changes.
     private func list() async throws -> (folders: [History], histories: [History]) {
-        let folders: [History] = try await self.storage.folders(of: self.cluster.description)
+        let own = self.cluster.description
+        let listed = try await self.storage.folders(of: self.cluster.beganEmpty ? nil : own)
+        self.keeper.note(otherClusters: Set(listed.filter { $0.cluster != own && !$0.rounds.isEmpty }.map(\.cluster)))
+        let folders = listed.filter { $0.cluster == own }
         let histories: [History] = try await self.storage.histories(in: folders)
         let hasLaterTerm: Bool = folders.contains { $0.objects.rounds.contains { $0.1.term > self.term.rawValue } }
         if hasLaterTerm { try await self.confirmTerm() }

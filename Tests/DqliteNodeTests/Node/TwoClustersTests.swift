@@ -1,0 +1,207 @@
+import DqliteClient
+import DqliteProtocol
+import DqliteTransport
+import Foundation
+import Logging
+import NIOCore
+import Synchronization
+import TestSupport
+import TestTraits
+import Testing
+
+@testable import DqliteNode
+
+/// Two clusters at the addresses of one list or one name (rule 39).
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(1))) struct TwoClustersTests {
+    private typealias Node = LostDataTests.Member
+
+    private let cluster = LostDataTests()
+
+    private func fill(_ nodes: [Node]) async throws {
+        try await self.cluster.waitForVoters(nodes)
+        try await self.cluster.withClient(nodes) { try await $0.execute("CREATE TABLE t AS SELECT 7 AS n") }
+        try await self.cluster.waitForVoters(nodes)
+    }
+
+    private func recover(_ node: Node) async throws {
+        await node.stop()
+        try await DqliteNode(configuration: node.configuration, logger: BackupSite.logger).recover()
+    }
+
+    private func expectToGiveWay(_ nodes: [Node], to recovered: Node) async throws {
+        try await within(.seconds(20)) { nodes.allSatisfy(\.hasFailed) || recovered.hasFailed }
+        try #require(!recovered.hasFailed)
+        for node in nodes {
+            let message = try #require(await node.failure()?.message)
+            #expect(message.contains("was recovered from") && message.contains("keep the data directories"))
+        }
+        try await self.cluster.withClient([recovered]) { try await $0.execute("INSERT INTO t VALUES (8)") }
+        #expect(!recovered.hasFailed)
+    }
+
+    @Test(arguments: [3, 5]) func runningClusterGivesWayToTheRecoveredOne(count: Int) async throws {
+        try await self.cluster.withMembers(count) { nodes in
+            try await self.fill(nodes)
+            let old = Array(nodes[1...])
+            try await self.recover(nodes[0])
+            try await self.cluster.withClient(old) { try await $0.execute("INSERT INTO t VALUES (1)") }
+            try await nodes[0].restart()
+            try await self.expectToGiveWay(old, to: nodes[0])
+            for node in old { try await node.restart(losesData: true) }
+            try await self.cluster.waitForVoters(nodes)
+            try await within(.seconds(10)) { try await !self.cluster.status(nodes).needsAttention }
+            try await self.cluster.withClient(nodes) { client async throws in
+                #expect(try await self.cluster.rows(client) == [7, 8])
+            }
+        }
+    }
+
+    @Test(arguments: [false, true]) func recoveredNodeOutlastsOldNodesThatStart(isFirst: Bool) async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.fill(nodes)
+            for node in nodes { await node.stop() }
+            try await self.recover(nodes[0])
+            try await nodes[0].restart()
+            if isFirst { _ = try await nodes[0].node.waitUntilReady() }
+            for node in nodes[1...] { try await node.restart() }
+            try await self.expectToGiveWay(Array(nodes[1...]), to: nodes[0])
+        }
+    }
+
+    /// The clone has a list of its own, and the address of a member that is down.
+    @Test(arguments: [1, 3]) func cloneOnlyCausesAWarning(members: Int) async throws {
+        try await self.cluster.withMembers(4, running: members) { index, addresses in
+            members == 1 ? .bootstrap : .members(Array(addresses[..<3]))
+        } _: { nodes in
+            try await self.fill(Array(nodes[..<members]))
+            let addresses = nodes.map(\.configuration.address)
+            let (originals, clone) = (Array(nodes[..<min(members, 2)]), nodes[2])
+            if members == 1 {
+                await nodes[0].stop()
+                try clone.copyData(of: nodes[0])
+                try await nodes[0].restart { $0.start = .members(Array(addresses[..<3])) }
+                await clone.stop()
+                var configuration = clone.configuration
+                configuration.id = nil
+                try await DqliteNode(configuration: configuration, logger: BackupSite.logger).recover()
+            } else {
+                try await self.recover(clone)
+            }
+            try await clone.restart { ($0.start, $0.id) = (.members(Array(addresses[2...])), nil) }
+            for restarts in [false, true] {
+                for node in originals where restarts { try await node.restart() }
+                try await within(.seconds(20)) {
+                    let warnings = (try? await self.cluster.status(originals))?.members.flatMap(\.warnings) ?? []
+                    return warnings.contains { $0.contains("another cluster runs at \(addresses[2])") }
+                }
+                try await Task.sleep(for: .seconds(5))
+                #expect(!nodes.contains { $0.hasFailed })
+            }
+            #expect(originals.contains { $0.hasLogged("Rejected another node") })
+            await clone.stop()
+            for node in originals { try await within(.seconds(10)) { await node.node.report()?.foreignNodes == [] } }
+        }
+    }
+
+    /// Its directory can have the only copy of the writes since the restore.
+    @Test func importedNodeStopsAndKeepsItsData() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.fill(nodes)
+            for node in nodes { await node.stop() }
+            let (directory, file) = (nodes[0].configuration.dataDirectory, nodes[0].configuration.dataDirectory + ".db")
+            _ = try PlainSQLite.rows(in: file, "CREATE TABLE t (n)")
+            try FileManager.default.removeItem(atPath: directory)
+            _ = try await DqliteNode(configuration: nodes[0].configuration, logger: BackupSite.logger)
+                .importDatabases([("test", file)])
+            try await nodes[0].restart()
+            _ = try await nodes[0].node.waitUntilReady()
+            for node in nodes[1...] { try await node.restart() }
+            let message = try #require(await nodes[0].failure()?.message)
+            #expect(message.contains("keep the data directories of both") && !message.contains("away"))
+        }
+    }
+
+    #if os(Linux)
+        /// Runs nodes with one port at 127.0.0.1, 127.0.0.2, and so on.
+        private func withNodes(
+            _ count: Int, configure: (Int, inout DqliteNodeConfiguration) -> Void, _ body: ([Node]) async throws -> Void
+        ) async throws {
+            let port = LoopbackPort.unassigned()
+            try await self.cluster.withMembers(count, running: 0) { nodes in
+                for (index, node) in nodes.enumerated() {
+                    try await node.restart {
+                        ($0.address, $0.id) = (.hostname("127.0.0.\(index + 1)", port: port), UInt64(index + 1))
+                        configure(index, &$0)
+                    }
+                }
+                try await body(nodes)
+            }
+        }
+
+        /// DNS first names an earlier address of the recovered node. With a count of 4, one node never gets an address.
+        @Test(arguments: [3, 4]) func oldClusterGivesWayWhenDNSNamesTheRecoveredNode(count: Int) async throws {
+            let hosts = Mutex(["127.0.0.1", "127.0.0.2", "127.0.0.3"])
+            try await self.withNodes(3) { _, configuration in
+                configuration.start = .membersNamed([.hostname("db", port: configuration.address.port!)], count: 3)
+                configuration.discovery = DiscoverySettings(
+                    resolve: { _ in hosts.withLock { $0 } }, settlingTime: .seconds(1))
+            } _: { nodes in
+                try await self.fill(nodes)
+                for node in nodes { await node.stop() }
+                try await self.recover(nodes[0])
+                let port = try #require(nodes[0].configuration.address.port)
+                for node in nodes {
+                    try await node.restart {
+                        if node === nodes[0] { $0.address = .hostname("127.0.0.4", port: port) }
+                        $0.start = .membersNamed([.hostname("db", port: port)], count: count)
+                    }
+                }
+                for node in nodes { _ = try await node.node.waitUntilReady() }
+                try await self.cluster.withClient(Array(nodes[1...])) { try await $0.execute("DELETE FROM t") }
+                hosts.withLock { $0[0] = "127.0.0.4" }
+                try await self.expectToGiveWay(Array(nodes[1...]), to: nodes[0])
+            }
+        }
+
+        /// The third node first waits to be added, and then has a cluster of its own.
+        @Test func statusAsksEveryAddressOfAName() async throws {
+            HostResolver.shared.replaceLookup(of: "all.invalid") { _ in
+                try (1...4).map { try SocketAddress(ipAddress: "127.0.0.\($0)", port: 0) }
+            }
+            try await self.withNodes(3) { index, configuration in
+                let first = DqliteAddress.hostname("127.0.0.1", port: configuration.address.port!)
+                configuration.start = [.bootstrap, .join([first]), .wait][index]
+            } _: { nodes in
+                try await self.cluster.waitForVoters(Array(nodes[..<2]))
+                let port = try #require(nodes[0].configuration.address.port)
+                let named = DqliteCluster(members: [.hostname("all.invalid", port: port)], logger: BackupSite.logger)
+                _ = try await nodes[2].node.waitUntilReady()
+                let status = try await named.statusWithLeader()
+                #expect(status.isHealthy && status.needsAttention && status.unjoinedNodes == ["127.0.0.3:\(port)"])
+                try await nodes[2].restart(losesData: true) { $0.start = .bootstrap }
+                _ = try await nodes[2].node.waitUntilReady()
+                let error = await #expect(throws: DqliteError.self) { try await named.status() }
+                #expect(error?.message?.contains("127.0.0.1:\(port) and 127.0.0.3:\(port) belong to different") == true)
+                await nodes[2].stop()
+                #expect(try await !named.status().needsAttention)
+            }
+        }
+    #endif
+}
+
+extension LostDataTests.Member {
+    func hasLogged(_ text: String) -> Bool { self.log.events.withLock { $0.contains { $0.message.hasPrefix(text) } } }
+
+    var hasFailed: Bool { self.hasLogged("The node has failed") }
+}
+
+/// Waits until a condition holds, and fails the test if that takes too long.
+func within(
+    _ limit: Duration, sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool
+) async throws {
+    let end = ContinuousClock.now + limit
+    while try await !condition() {
+        try #require(ContinuousClock.now < end, "the condition does not hold in time", sourceLocation: sourceLocation)
+        try await Task.sleep(for: .milliseconds(200))
+    }
+}

@@ -1,0 +1,246 @@
+import DqliteClient
+import DqliteProtocol
+import DqliteRaft
+import Foundation
+import Logging
+import NIOCore
+import Synchronization
+import TestSupport
+import TestTraits
+import Testing
+
+@testable import DqliteNode
+
+/// The network to a node.
+private final class Path: Sendable {
+    enum Fault: Equatable {
+        /// A connection delivers this number of bytes in each second.
+        case rate(Int)
+        /// A large packet never arrives, so its connection times out.
+        case dropsLargePackets
+    }
+
+    let fault = Mutex<Fault?>(nil)
+
+    final class Handler: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+        typealias InboundOut = ByteBuffer
+
+        private let path: Path
+        private var arrival = NIODeadline.distantPast
+        private var isBlocked = false
+
+        init(_ path: Path) { self.path = path }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            var bytes = self.unwrapInboundIn(data)
+            let loop = context.eventLoop.assumeIsolated()
+            switch self.path.fault.withLock({ $0 }) {
+            case _ where self.isBlocked: break
+            case .dropsLargePackets where bytes.readableBytes > 1400:
+                self.isBlocked = true
+                loop.scheduleTask(in: .seconds(3)) { context.close(promise: nil) }
+            case .rate(let rate):
+                while bytes.readableBytes > 0, let part = bytes.readSlice(length: min(bytes.readableBytes, rate / 4)) {
+                    self.arrival =
+                        max(self.arrival, .now()) + .microseconds(Int64(part.readableBytes * 1_000_000 / rate))
+                    loop.scheduleTask(deadline: self.arrival) {
+                        context.fireChannelRead(self.wrapInboundOut(part))
+                        context.fireChannelReadComplete()
+                    }
+                }
+            default: context.fireChannelRead(data)
+            }
+        }
+    }
+}
+
+/// `dqlite status --strict` succeeds only for a complete cluster whose voters store what is committed (rule 89).
+@Suite(.exclusive, .serialized, .timeLimit(.minutes(2))) struct StrictStatusTests {
+    private typealias Node = LostDataTests.Member
+
+    private static let stallWarning = "A member responds, but stores no entries"
+    private let cluster = LostDataTests()
+
+    /// Runs three voters with a table, and passes the network to the last one, which is a follower.
+    private func withPath(_ body: ([Node], Path) async throws -> Void) async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.cluster.waitForVoters(nodes)
+            let path = Path()
+            try await nodes[2].restart {
+                $0.acceptedChannelInitializer = { try $0.pipeline.syncOperations.addHandler(Path.Handler(path)) }
+            }
+            try await self.cluster.withClient(nodes) { try await $0.execute("CREATE TABLE t (n)") }
+            try await self.cluster.waitForVoters(nodes)
+            try? await nodes[2].node.transferLeadership(to: nodes[0].node.status?.id)
+            try await within(.seconds(20)) { nodes[..<2].contains { $0.node.status?.isServing == true } }
+            try await body(nodes, path)
+        }
+    }
+
+    @Test func voterThatStoresNothingIsNotHealthy() async throws {
+        try await self.withPath { nodes, path in
+            path.fault.withLock { $0 = .dropsLargePackets }
+            try await self.cluster.withClient(Array(nodes[..<2])) { try await $0.execute("INSERT INTO t VALUES (1)") }
+            try await within(.seconds(30)) { nodes.contains { $0.hasLogged(Self.stallWarning) } }
+            for _ in 0..<10 {
+                let status = try await self.cluster.status(nodes)
+                #expect(!status.isHealthy && status.tolerableFailures == 0)
+                try await Task.sleep(for: .milliseconds(400))
+            }
+            path.fault.withLock { $0 = nil }
+            try await within(.seconds(20)) { nodes.contains { $0.hasLogged("A member stores entries again") } }
+            #expect(try await !self.cluster.status(nodes).needsAttention)
+        }
+    }
+
+    @Test func largeEntryOnASlowLinkIsNoStall() async throws {
+        try await self.withPath { nodes, path in
+            path.fault.withLock { $0 = .rate(16 << 10) }
+            let start = ContinuousClock.now
+            try await self.cluster.withClient(Array(nodes[..<2])) {
+                try await $0.execute("INSERT INTO t VALUES (randomblob(250000))")
+            }
+            let leader = try #require(nodes.first { $0.node.status?.isServing == true })
+            try await within(.seconds(60)) {
+                let members = try #require(await leader.node.report()).members
+                try #require(members.map(\.stallMilliseconds).max() ?? 0 < 2000)
+                return members.allSatisfy { $0.lag == 0 }
+            }
+            #expect(.now - start > .seconds(10))
+        }
+    }
+
+    /// The node that is down misses a write, and is away for longer than a stall may last.
+    @Test func formingAndRestartingCauseNoWarning() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.cluster.waitForVoters(nodes)
+            try await self.cluster.withClient(nodes) { client in
+                try await client.execute("CREATE TABLE t (n)")
+                for node in nodes {
+                    await node.stop()
+                    try await client.execute("INSERT INTO t VALUES (1)")
+                    try await Task.sleep(for: .seconds(7))
+                    try await node.restart()
+                    try await within(.seconds(20)) {
+                        for other in nodes where other !== node {
+                            let report = try #require(await other.node.report())
+                            #expect(report.warnings == [] && report.members.allSatisfy { $0.stallMilliseconds < 5000 })
+                        }
+                        return try await !self.cluster.status(nodes).needsAttention
+                    }
+                }
+            }
+            for text in [Self.stallWarning, "Fewer nodes", "Rejected another node"] {
+                #expect(!nodes.contains { $0.hasLogged(text) })
+            }
+        }
+    }
+
+    @Test func missingMemberIsAWarningUntilItReturns() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.cluster.waitForVoters(nodes)
+            let (id, others) = (try #require(nodes[2].node.status?.id), Array(nodes[..<2]))
+            try await DqliteCluster(members: others.map(\.configuration.address), logger: BackupSite.logger).remove(id)
+            await nodes[2].stop()
+            try await within(.seconds(20)) { others.allSatisfy { $0.hasLogged("Fewer nodes than configured") } }
+            let status = try await self.cluster.status(nodes)
+            #expect(status.isHealthy && status.needsAttention)
+            #expect(status.members.allSatisfy { $0.warnings.first?.hasPrefix("only 2 of its 3 configured") == true })
+            let report = try #require(await nodes[0].node.report())
+            #expect(PrometheusText(report, nil).text.contains("\ndqlite_node_missing_members 1\n"))
+            try await nodes[2].restart()
+            try await within(.seconds(30)) { try await !self.cluster.status(nodes).needsAttention }
+        }
+    }
+
+    /// The first cluster loses its disk. The next one begins empty, is then recovered, and finally imported.
+    @Test func emptyClusterWarnsBesideAnotherHistory() async throws {
+        try await BackupSite.with { site in
+            try await self.cluster.withMembers(1, running: 0) { nodes in
+                let node = nodes[0]
+                func warnings(after sql: String) async throws -> [String] {
+                    try await self.cluster.withClient(nodes) { try await $0.execute(DqliteQuery(unsafeSQL: sql)) }
+                    try await within(.seconds(10)) {
+                        let backup = await node.node.report()?.continuousBackup
+                        return backup?.storedMilliseconds ?? 0 > 0 && backup?.lagMilliseconds == 0
+                    }
+                    return try await self.cluster.status(nodes).members[0].warnings
+                }
+                try await node.restart { site.configure(&$0) }
+                #expect(try await warnings(after: "CREATE TABLE t (n)") == [])
+                let first = try #require(try await self.cluster.status(nodes).clusterID)
+                for losesData in [true, false] {
+                    try await node.restart(losesData: losesData)
+                    let found = try await warnings(after: "CREATE TABLE t\(losesData) (n)")
+                    #expect(found.count == 1 && found.allSatisfy { $0.contains("has the history of \(first);") })
+                }
+                #expect(node.hasLogged("This cluster began empty"))
+                for name in try await site.objects() where name.contains(first) { try await site.base.delete(name) }
+                try await within(.seconds(10)) { try await !self.cluster.status(nodes).needsAttention }
+
+                await node.stop()
+                try await DqliteNode(configuration: node.configuration, logger: BackupSite.logger).recover()
+                try await node.restart()
+                #expect(try await warnings(after: "CREATE TABLE recovered (n)") == [])
+
+                await node.stop()
+                try FileManager.default.removeItem(atPath: node.configuration.dataDirectory)
+                _ = try PlainSQLite.rows(in: site.path + "/plain.db", "CREATE TABLE t (n)")
+                _ = try await DqliteNode(configuration: node.configuration, logger: BackupSite.logger)
+                    .importDatabases([("test", site.path + "/plain.db")])
+                try await node.restart()
+                #expect(try await warnings(after: "CREATE TABLE imported (n)") == [])
+            }
+        }
+    }
+
+    // MARK: The time of a stall
+
+    /// Returns a leader whose third voter answers, but lacks a committed entry.
+    private func leader() throws -> CoreOfVoter {
+        let node = CoreOfVoter()
+        _ = node.run(seconds: 2)
+        node.storing = [NodeID(2)]
+        try node.propose()
+        return node
+    }
+
+    private func stalls(after seconds: Int, _ node: CoreOfVoter) -> [Int] {
+        _ = node.run(seconds: seconds)
+        return node.core.report(now: node.now).members.map { Int($0.stallMilliseconds + 500) / 1000 }
+    }
+
+    @Test func stallLastsUntilTheFollowerStoresAnEntry() throws {
+        let node = try self.leader()
+        #expect(self.stalls(after: 150, node) == [0, 0, 150])
+        node.storing.insert(NodeID(3))
+        #expect(self.stalls(after: 1, node) == [0, 0, 0])
+    }
+
+    @Test func stallPausesWhileTheFollowerReceivesOrIsSilent() throws {
+        let node = try self.leader()
+        #expect(self.stalls(after: 2, node) == [0, 0, 2])
+        node.capacities[NodeID(3), default: Capacity()].isReceiving = true
+        #expect(self.stalls(after: 60, node) == [0, 0, 2])
+        node.capacities = [:]
+        #expect(self.stalls(after: 2, node) == [0, 0, 4])
+        node.responding = [NodeID(2)]
+        #expect(self.stalls(after: 60, node) == [0, 0, 7])
+    }
+
+    /// Under load, a follower whose disk hangs receives parts of messages too.
+    @Test(arguments: [false, true]) func followerBlamesTheNetworkOnlyIfItsDiskIsDone(syncs: Bool) {
+        let node = CoreOfVoter()
+        (node.syncs, node.responding) = (syncs, [])
+        let append = AppendEntries(
+            term: Term(1), previousIndex: LogIndex(1), previousTerm: Term(1), leaderCommit: .zero,
+            entries: [Entry(index: LogIndex(2), term: Term(1), data: [1])])
+        node.handle(.message(.appendEntries(append), from: NodeID(2)))
+        node.handle(.contact(NodeID(2)))
+        _ = node.run(ticks: 2)
+        #expect(node.core.raft.capacity.isReceiving == syncs)
+        _ = node.run(seconds: 1)
+        #expect(!node.core.raft.capacity.isReceiving)
+    }
+}
