@@ -98,7 +98,9 @@ struct ComparisonTrial {
         if text.hasPrefix("PRAGMA defer_foreign_keys"), !pair.plain.isInTransaction {
             statement.sql = "PRAGMA foreign_keys"
         }
-        if sql.random.chance(10) { self.prepare(text, on: pair) }
+        // SQLite ignores this in a transaction, and the engine then refuses the actions of foreign keys.
+        let ignored = pair.plain.isInTransaction ? "PRAGMA foreign_keys = 0" : nil
+        if sql.random.chance(10), text != ignored { self.prepare(text, on: pair) }
         if sql.random.chance(20), let prepared = pair.prepared.randomElement(using: &sql.random) {
             statement.sql = prepared.sql
             // SQLite may lock the database, or open the snapshot of a transaction, before it notices that a prepared
@@ -108,6 +110,7 @@ struct ComparisonTrial {
                 statement.prepared = (prepared.engine, prepared.plain)
             }
         }
+        if statement.sql == ignored { statement = RandomStatement(sql: "PRAGMA foreign_keys = 1", returnsRows: false) }
         statement.parameters = statement.sql.filter { $0 == "?" }.map { _ in sql.value() }
         return statement
     }
