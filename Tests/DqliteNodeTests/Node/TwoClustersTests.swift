@@ -163,6 +163,29 @@ import Testing
             }
         }
 
+        /// A single node has a new address. Its DNS still returns the old one, which a clone has taken.
+        @Test func outdatedAnswerOfDNSIsNotTheSameList() async throws {
+            try await self.withNodes(1) { _, configuration in
+                configuration.start = .membersNamed([.hostname("db", port: configuration.address.port!)], count: 1)
+                configuration.discovery = DiscoverySettings(resolve: { _ in ["127.0.0.1"] }, settlingTime: .seconds(1))
+            } _: { nodes in
+                try await self.fill(nodes)
+                await nodes[0].stop()
+                var configuration = nodes[0].configuration
+                configuration.dataDirectory += "-clone"
+                let clone = Node(configuration)
+                try clone.copyData(of: nodes[0])
+                try await self.recover(clone)
+                clone.start()
+                _ = try? await clone.node.waitUntilReady()
+                try? await nodes[0].restart { $0.address = .hostname("127.0.0.2", port: configuration.address.port!) }
+                try? await Task.sleep(for: .seconds(5))
+                #expect(await nodes[0].node.report()?.foreignNodes == ["\(configuration.address)"])
+                #expect(!nodes[0].hasFailed && !clone.hasFailed)
+                await clone.stop()
+            }
+        }
+
         /// The third node first waits to be added, and then has a cluster of its own.
         @Test func statusAsksEveryAddressOfAName() async throws {
             HostResolver.shared.replaceLookup(of: "all.invalid") { _ in

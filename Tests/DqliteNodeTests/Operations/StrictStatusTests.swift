@@ -111,6 +111,24 @@ private final class Path: Sendable {
         }
     }
 
+    /// After an import, a new member needs a Raft snapshot.
+    @Test func snapshotOnASlowLinkIsNoStall() async throws {
+        try await self.cluster.withMembers(2, running: 0) { nodes in
+            let (file, path) = (nodes[0].configuration.dataDirectory + ".db", Path())
+            try PlainSQLite.rows(in: file, "CREATE TABLE t AS SELECT randomblob(250000) AS n")
+            _ = try await nodes[0].node.importDatabases([("test", file)])
+            try await nodes[0].restart()
+            path.fault.withLock { $0 = .rate(16 << 10) }
+            try await nodes[1].restart {
+                $0.acceptedChannelInitializer = { try $0.pipeline.syncOperations.addHandler(Path.Handler(path)) }
+            }
+            let start = ContinuousClock.now
+            try await self.cluster.waitForVoters(nodes)
+            #expect(.now - start > .seconds(12) && nodes[0].hasLogged("Sent a snapshot"))
+            #expect(!nodes[0].hasLogged(Self.stallWarning))
+        }
+    }
+
     /// The node that is down misses a write, and is away for longer than a stall may last.
     @Test func formingAndRestartingCauseNoWarning() async throws {
         try await self.cluster.withMembers { nodes in
