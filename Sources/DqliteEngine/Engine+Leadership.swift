@@ -44,6 +44,9 @@ extension Engine {
         // A deferred transaction can wait for the write lock behind others, so the lane must still run those.
         for database in self.openDatabases { database.closeAdmission() }
         _ = self.wait(until: start + limit / 4) { !$0.hasAdmittedTransaction }
+        for database in self.openDatabases where database.hasAdmittedWaiter {
+            database.abortHolder(after: limit / 4)
+        }
         _ = self.wait(until: start + limit) { !$0.hasAdmittedWaiter }
         let middle = Instant.now
         for database in self.openDatabases { database.pause() }

@@ -62,4 +62,17 @@ import Testing
         #expect(isQuiet.wait())
         #expect(try other.query("SELECT a FROM t").rows == [[.integer(2)], [.integer(1)]])
     }
+
+    @Test func earlierTransactionOutlastsALongHolderOfTheWriteLock() throws {
+        let engine = try TestEngine()
+        let (session, holder) = (try engine.session(), try engine.session())
+        try holder.exec("CREATE TABLE t (a); BEGIN IMMEDIATE; INSERT INTO t VALUES (2)")
+        try session.exec("PRAGMA busy_timeout = 100000; BEGIN")
+        let response = try session.start(ExecSQLRequest(sql: "INSERT INTO t VALUES (1); COMMIT"))
+        while !session.session.database.hasAdmittedWaiter { sched_yield() }
+        #expect(engine.engine.pause(atMost: .seconds(4)))
+        _ = try TestSession.result(of: response)
+        #expect(failure { try holder.exec("COMMIT") }?.outcome == .notCommitted)
+        #expect(try session.query("SELECT a FROM t").rows == [[.integer(1)]])
+    }
 }

@@ -1,3 +1,4 @@
+internal import DqliteRaft
 internal import Synchronization
 
 /// The transactions that begin without the write lock, and those that wait for the end of a leadership transfer.
@@ -56,6 +57,15 @@ extension Database {
         self.state.withLock { state in
             (0..<state.queue.waiters.count).contains { state.admission.open.contains(state.queue.waiters[$0].owner) }
         }
+    }
+
+    /// Rolls back the transaction with the write lock, if it has had the lock for this long.
+    func abortHolder(after limit: Duration) {
+        let now = self.parts.clock.now
+        let session = self.state.withLock { state in
+            state.queue.holder.flatMap { $0.since + limit <= now ? state.sessions[$0.owner] : nil }
+        }
+        session?.abortTransaction(because: .overlayLost(.leadershipLost), includingAutocommit: false)
     }
 }
 

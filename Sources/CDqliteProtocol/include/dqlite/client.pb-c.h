@@ -1211,7 +1211,7 @@ struct  Dqlite__SessionState
 
 /*
  * Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the values of
- * a lost session. The node refuses this in session 0 and in an open transaction.
+ * a lost session. The node refuses this in session 0.
  */
 struct  Dqlite__ResumeSessionRequest
 {

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the values of
-/// a lost session. The node refuses this in session 0 and in an open transaction.
+/// a lost session. The node refuses this in session 0.
 public struct ResumeSessionRequest: Hashable, Sendable {
     /// The last state of the lost session. The node ignores its `version`.
     public var state: SessionState

@@ -186,7 +186,7 @@ public struct Request: Hashable, Sendable {
         /// responds with Failure 516.
         indirect case replay(ReplayRequest)
         /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
-        /// values of a lost session. The node refuses this in session 0 and in an open transaction.
+        /// values of a lost session. The node refuses this in session 0.
         indirect case resumeSession(ResumeSessionRequest)
     }
 
@@ -775,7 +775,7 @@ extension Request {
     }
 
     /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
-    /// values of a lost session. The node refuses this in session 0 and in an open transaction.
+    /// values of a lost session. The node refuses this in session 0.
     ///
     /// A value replaces any other member of `body`.
     @inlinable
