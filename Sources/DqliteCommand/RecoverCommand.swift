@@ -13,8 +13,7 @@ struct RecoverCommand: AsyncParsableCommand {
             on the data directory of the node with the newest last entry, which "dqlite inspect" shows. That node \
             becomes the only member of a new cluster. Move the data directories of all other nodes aside, and let them \
             join it. Transactions that only the other nodes had are missing, so keep these directories until you have \
-            checked the data. The command first checks all files, and \
-            changes nothing if one is damaged.
+            checked the data. The command first checks all files, and changes nothing if one is damaged.
 
             With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \
             an empty data directory. A node with ID 1 also needs --join, because it would otherwise create a cluster \

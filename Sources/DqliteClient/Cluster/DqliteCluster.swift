@@ -18,7 +18,7 @@ public struct DqliteCluster: Sendable {
     private static let maximumTargets = 256
 
     private let addresses: [DqliteAddress]
-    private let configuration: DqliteConnectionConfiguration
+    private var configuration: DqliteConnectionConfiguration
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
 
@@ -82,7 +82,7 @@ public struct DqliteCluster: Sendable {
     private func ask(_ addresses: [DqliteAddress], areGiven: Bool = false, _ survey: inout ClusterSurvey) async {
         let parts = await Self.map(addresses) { address in
             let targets = areGiven ? await self.targets(of: address) : [address]
-            return await Self.map(targets) { await self.survey(of: $0, isGiven: areGiven) }
+            return await Self.map(targets) { await self.survey(of: address, at: $0, isGiven: areGiven) }
         }
         for (address, parts) in zip(addresses, parts) {
             var answers = parts.flatMap(\.answers)
@@ -98,17 +98,22 @@ public struct DqliteCluster: Sendable {
         }
     }
 
-    private func survey(of address: DqliteAddress, isGiven: Bool) async -> ClusterSurvey {
+    /// Asks the node at one target of an address. TLS still uses the name in the address.
+    private func survey(of address: DqliteAddress, at target: DqliteAddress, isGiven: Bool) async -> ClusterSurvey {
+        var direct = self
+        if target != address {
+            direct.configuration.dial = { Connector(timeout: TimeAmount(Self.timeout)).connect(to: target, on: $1) }
+        }
         do {
-            let report = try await self.report(of: address)
-            return ClusterSurvey(answers: [.init(address: address, report: report, isGiven: isGiven)])
+            let report = try await direct.report(of: address)
+            return ClusterSurvey(answers: [.init(address: target, report: report, isGiven: isGiven)])
         } catch {
-            return ClusterSurvey(failures: [address: Self.reason(for: error)], isDenied: error.isDenied)
+            return ClusterSurvey(failures: [target: Self.reason(for: error)], isDenied: error.isDenied)
         }
     }
 
     /// Returns an address for each IP address of a host that has several, at most ``maximumTargets``. Otherwise,
-    /// returns the address itself. With TLS, a node at any of them may have a certificate for the name.
+    /// returns the address itself.
     private func targets(of address: DqliteAddress) async -> [DqliteAddress] {
         guard self.configuration.dial == nil, let host = address.host, let port = address.port else { return [address] }
         let found = HostResolver.shared.addresses(

@@ -38,6 +38,20 @@
             }
         }
 
+        /// A client also asks for the status at the addresses of members, which are not among its seeds.
+        @Test func statusVerifiesTheNameAtEachOfItsAddresses() async throws {
+            HostResolver.shared.replaceLookup(of: "member.invalid") { _ in
+                try ["127.0.0.1", "127.0.0.2"].map { try SocketAddress(ipAddress: $0, port: 0) }
+            }
+            try await SecureNode.with(hosts: "member.invalid") { node in
+                var configuration = DqliteConnectionConfiguration()
+                configuration.tls = try node.authority.issue("app").knowing(seeds: [.hostname("seed.invalid")])
+                let address = DqliteAddress.hostname("member.invalid", port: try #require(node.running.address.port))
+                let cluster = DqliteCluster(members: [address], configuration: configuration, logger: SecureNode.quiet)
+                #expect(try await cluster.status().isHealthy)
+            }
+        }
+
         @Test(.realSockets) func clientVerifiesTheName() async throws {
             try await SecureNode.with(hosts: "*.db.example,10.0.0.1") { node in
                 var tls = try node.authority.issue("app")
