@@ -39,7 +39,8 @@ import Testing
         #expect(!recovered.hasFailed)
     }
 
-    @Test(arguments: [3, 5]) func runningClusterGivesWayToTheRecoveredOne(count: Int) async throws {
+    @Test(arguments: [3, 5].prefix(sized(1, full: 2)))
+    func runningClusterGivesWayToTheRecoveredOne(count: Int) async throws {
         try await self.cluster.withMembers(count) { nodes in
             try await self.fill(nodes)
             let old = Array(nodes[1...])
