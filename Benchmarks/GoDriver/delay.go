@@ -2,8 +2,10 @@ package main
 
 import (
 	"net"
+	"os"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
 // freeAddress returns an address on which nothing listens, for servers that cannot choose their own port.
@@ -52,12 +54,10 @@ func forward(source, target net.Conn, delay time.Duration) {
 	defer close(pieces)
 	go func() {
 		defer target.Close()
+		clock := newTimer()
+		defer clock.file.Close()
 		for next := range pieces {
-			// Go's own timers wait for whole milliseconds.
-			for rest := time.Until(next.due); rest > 0; rest = time.Until(next.due) {
-				span := syscall.NsecToTimespec(rest.Nanoseconds())
-				syscall.Nanosleep(&span, nil)
-			}
+			clock.sleep(time.Until(next.due))
 			target.Write(next.bytes)
 		}
 	}()
@@ -67,5 +67,37 @@ func forward(source, target net.Conn, delay time.Duration) {
 			return
 		}
 		pieces <- piece{append([]byte(nil), buffer[:count]...), time.Now().Add(delay)}
+	}
+}
+
+// A timer is a timerfd of Linux. Go's own timers wait for whole milliseconds, and a goroutine in nanosleep keeps
+// others from running, so that a link would get slower with each busy connection.
+type timer struct {
+	descriptor uintptr
+	file       *os.File
+}
+
+func newTimer() timer {
+	const monotonic, flags = 1, syscall.O_NONBLOCK | syscall.O_CLOEXEC
+	descriptor, _, err := syscall.RawSyscall(syscall.SYS_TIMERFD_CREATE, monotonic, flags, 0)
+	if err != 0 {
+		panic(err)
+	}
+	return timer{descriptor, os.NewFile(descriptor, "timer")}
+}
+
+func (t timer) sleep(span time.Duration) {
+	if span <= 0 {
+		return
+	}
+	setting := struct{ interval, value syscall.Timespec }{value: syscall.NsecToTimespec(span.Nanoseconds())}
+	_, _, err := syscall.RawSyscall6(
+		syscall.SYS_TIMERFD_SETTIME, t.descriptor, 0, uintptr(unsafe.Pointer(&setting)), 0, 0, 0)
+	if err != 0 {
+		panic(err)
+	}
+	var expirations [8]byte
+	if _, err := t.file.Read(expirations[:]); err != nil {
+		panic(err)
 	}
 }
