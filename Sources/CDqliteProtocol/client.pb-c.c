@@ -8611,7 +8611,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[10] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[11] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -8623,11 +8623,12 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[10] =
   { "FEATURE_CHECKED_READS", "DQLITE__FEATURE__FEATURE_CHECKED_READS", 7 },
   { "FEATURE_TURNS", "DQLITE__FEATURE__FEATURE_TURNS", 8 },
   { "FEATURE_SESSION_STATE", "DQLITE__FEATURE__FEATURE_SESSION_STATE", 9 },
+  { "FEATURE_TRANSPARENT_BATCHES", "DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES", 10 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 10}
+{0, 0},{0, 11}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[10] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[11] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
@@ -8637,6 +8638,7 @@ static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[10] =
   { "FEATURE_RESOLVE", 3 },
   { "FEATURE_SESSION_STATE", 9 },
   { "FEATURE_SHARED_CONNECTIONS", 1 },
+  { "FEATURE_TRANSPARENT_BATCHES", 10 },
   { "FEATURE_TURNS", 8 },
   { "FEATURE_UNSPECIFIED", 0 },
 };
@@ -8647,9 +8649,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  10,
+  11,
   dqlite__feature__enum_values_by_number,
-  10,
+  11,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -3,6 +3,11 @@ internal import Synchronization
 
 /// Lists and ends the sessions of all clients.
 extension Engine {
+    /// Whether a request can reach its time limit while its transaction still has time.
+    package var hasShorterLimitForRequests: Bool {
+        self.configuration.maximumStatementDuration < self.configuration.maximumTransactionDuration
+    }
+
     /// Describes the open sessions, with those that are most likely to hold up others first.
     ///
     /// A connection keeps many stateless sessions ready. Of its idle ones, the result has one for each database.

@@ -35,6 +35,8 @@ final class FakeStorage: Storage {
     func costs(_: ListCostsRequest) -> ListCostsResponse { ListCostsResponse() }
     func endSession(_: UInt64, completion _: @escaping @Sendable () -> Void) -> SessionReport? { nil }
 
+    var hasShorterLimitForRequests: Bool { false }
+
     func beginWriteSession() -> UInt64? { nil }
 
     func hasDatabase(_ name: String) -> Bool { self.databaseNames().contains(name) }

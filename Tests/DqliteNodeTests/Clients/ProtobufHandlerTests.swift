@@ -24,7 +24,7 @@ import Testing
             .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
             .sessionState,
         ]
-        if hasTurns { response.features.append(.turns) }
+        if hasTurns { response.features += [.turns, .transparentBatches] }
         return .database(response)
     }
 

@@ -117,6 +117,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case checkedReads // = 7
   case turns // = 8
   case sessionState // = 9
+  case transparentBatches // = 10
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -135,6 +136,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 7: self = .checkedReads
     case 8: self = .turns
     case 9: self = .sessionState
+    case 10: self = .transparentBatches
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -151,6 +153,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .checkedReads: return 7
     case .turns: return 8
     case .sessionState: return 9
+    case .transparentBatches: return 10
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -167,6 +170,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .checkedReads,
     .turns,
     .sessionState,
+    .transparentBatches,
   ]
 
 }
@@ -1711,7 +1715,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0\u{1}FEATURE_TRANSPARENT_BATCHES\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

@@ -179,7 +179,12 @@ typedef enum _Dqlite__Feature {
   /*
    * The node knows `wants_session_state` of Request, and ResumeSessionRequest.
    */
-  DQLITE__FEATURE__FEATURE_SESSION_STATE = 9
+  DQLITE__FEATURE__FEATURE_SESSION_STATE = 9,
+  /*
+   * In an open transaction, a batch of up to 1 MiB reaches no limit of size or time that its statements would not reach
+   * one by one. ResumeSessionRequest works there too, so a client can undo the counts of a batch that has failed.
+   */
+  DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES = 10
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 

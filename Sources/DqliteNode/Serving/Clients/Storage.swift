@@ -13,6 +13,8 @@ protocol Storage: Sendable {
     func databaseNames() throws(EngineError) -> [String]
     func hasDatabase(_ name: String) throws(EngineError) -> Bool
     func beginWriteSession() -> UInt64?
+    /// Whether a request can reach its time limit while its transaction still has time.
+    var hasShorterLimitForRequests: Bool { get }
     func sessionReports(withStatements: Bool) -> [SessionReport]
     func costs(_ request: ListCostsRequest) throws(EngineError) -> ListCostsResponse
     /// See ``Engine/endSession(_:completion:)``.
@@ -113,6 +115,8 @@ struct EngineStorage: Storage {
     }
 
     func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }
+
+    var hasShorterLimitForRequests: Bool { self.slot.engine?.hasShorterLimitForRequests ?? true }
 
     func sessionReports(withStatements: Bool) -> [SessionReport] {
         self.slot.engine?.sessionReports(withStatements: withStatements) ?? []

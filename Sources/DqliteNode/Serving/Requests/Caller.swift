@@ -65,10 +65,11 @@ package struct Caller: Sendable {
                 .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
                 .sessionState,
             ])
-        // A ReplayRequest combines up to 1 MiB of requests, and must not fail where each of them would succeed.
+        // A replay or a batch combines up to 1 MiB of requests, and must not fail where each of them would succeed.
         let limits: DqliteNodeConfiguration.Limits = self.node.limits
         if min(limits.frameSize, limits.requestBytesPerConnection, limits.requestBytes) >= 2 << 20 {
             response.features.append(.turns)
+            if !self.node.storage.hasShorterLimitForRequests { response.features.append(.transparentBatches) }
         }
         let configuration = self.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {

@@ -38,6 +38,11 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node knows `wants_session_state` of Request, and ResumeSessionRequest.
     @inlinable public static var sessionState: Self { Self(rawValue: 9) }
+
+    /// In an open transaction, a batch of up to 1 MiB reaches no limit of size or time that its statements would not
+    /// reach one by one. ResumeSessionRequest works there too, so a client can undo the counts of a batch that has
+    /// failed.
+    @inlinable public static var transparentBatches: Self { Self(rawValue: 10) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -53,6 +58,7 @@ extension Feature: CustomStringConvertible {
         case 7: "checkedReads"
         case 8: "turns"
         case 9: "sessionState"
+        case 10: "transparentBatches"
         default: "Feature(\(self.rawValue))"
         }
     }
