@@ -35,9 +35,10 @@ bool client_succeeded(Client *self, int status) {
     if (!is_error(status)) return true;
     const dqlite_client *client = self->client;
     PyObject *error = PyObject_CallFunction(
-        self->make_error, "iyiiii", status, dqlite_client_error_message(client),
+        self->make_error, "iyiiiiK", status, dqlite_client_error_message(client),
         dqlite_client_error_sqlite_code(client), dqlite_client_error_outcome(client),
-        dqlite_client_error_is_temporary(client), dqlite_client_error_is_overload(client));
+        dqlite_client_error_is_temporary(client), dqlite_client_error_is_overload(client),
+        (unsigned long long)client->error.failed_statement);
     return raise_error(error);
 }
 
@@ -196,14 +197,19 @@ struct callback {
     PyObject *function;
 };
 
-static int call_function(dqlite_client *client, void *context) {
+// `writes` is NULL unless the transaction is optimistic.
+static int call_optimistic(dqlite_client *client, dqlite_client_batch *writes, void *context) {
     struct callback *callback = context;
     Client *self = callback->owner;
     acquire_gil(self);
     self->is_busy = false;
     self->depth++;
     PyObject *result = PyErr_Occurred() ? NULL : PyObject_CallNoArgs(callback->function);
-    int status = result == Py_True ? DQLITE_CLIENT_OK : -1;
+    int status = result && result != Py_None ? DQLITE_CLIENT_OK : -1;
+    if (status == DQLITE_CLIENT_OK && writes && !add_statements(self, writes, result)) {
+        status = -1;
+        Py_CLEAR(result);
+    }
     // The function catches the program's own errors, so this is an exception of a signal handler, or one that ends the
     // program. It must pass the functions of outer calls too, and none of them may run again.
     if (!result) {
@@ -216,13 +222,24 @@ static int call_function(dqlite_client *client, void *context) {
     return status;
 }
 
+static int call_function(dqlite_client *client, void *context) {
+    return call_optimistic(client, NULL, context);
+}
+
 static PyObject *client_transact(Client *self, PyObject *arguments) {
     struct callback callback = {self, NULL};
-    int writes;
-    if (!PyArg_ParseTuple(arguments, "Op", &callback.function, &writes) || !client_enter(self)) return NULL;
+    const char *kind;
+    if (!PyArg_ParseTuple(arguments, "Os", &callback.function, &kind) || !client_enter(self)) return NULL;
     if (self->depth == 0) self->was_signaled = false;
+    if (strcmp(kind, "optimistic") == 0) {
+        dqlite_client_batch *writes;
+        int status = dqlite_client_batch_new(self->client, &writes);
+        if (!status) status = dqlite_client_optimistic(self->client, writes, call_optimistic, &callback);
+        return leave_with_results(self, writes, status);
+    }
+    bool writes = strcmp(kind, "write") == 0;
     int status = (writes ? dqlite_client_write : dqlite_client_read)(self->client, call_function, &callback);
-    return none_if(client_leave(self, status));
+    return client_leave(self, status) ? PyList_New(0) : NULL;
 }
 
 static PyObject *client_was_signaled(Client *self, PyObject *Py_UNUSED(none)) {
@@ -264,6 +281,9 @@ static PyMethodDef client_methods[] = {
     {"set_tls", (PyCFunction)client_set_tls, METH_VARARGS, NULL},
     {"prepare", (PyCFunction)client_prepare, METH_VARARGS, NULL},
     {"run_script", (PyCFunction)client_run_script, METH_VARARGS, NULL},
+    {"run_batch", (PyCFunction)client_run_batch, METH_O, NULL},
+    {"can_batch_rows", (PyCFunction)client_can_batch_rows, METH_NOARGS, NULL},
+    {"run_rows", (PyCFunction)client_run_rows, METH_O, NULL},
     {"begin", (PyCFunction)client_begin, METH_O, NULL},
     {"commit", (PyCFunction)client_commit, METH_NOARGS, NULL},
     {"rollback", (PyCFunction)client_rollback, METH_NOARGS, NULL},
@@ -280,7 +300,12 @@ static PyType_Slot client_slots[] = {
     {Py_tp_new, client_new}, {Py_tp_dealloc, client_dealloc}, {Py_tp_methods, client_methods}, {0, NULL}};
 static PyType_Spec client_spec = {"dqlite._library.Client", sizeof(Client), 0, Py_TPFLAGS_DEFAULT, client_slots};
 
-static PyMethodDef functions[] = {{"scan", scan, METH_VARARGS, NULL}, {NULL, NULL, 0, NULL}};
+static PyMethodDef functions[] = {
+    {"scan", scan, METH_VARARGS, NULL},
+    {"find_parameters", find_parameters, METH_VARARGS, NULL},
+    {"pack", pack_statement, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT, .m_name = "dqlite._library", .m_size = -1, .m_methods = functions};
 
@@ -290,7 +315,9 @@ PyMODINIT_FUNC PyInit__library(void) {
     statement_type = client_type ? PyType_FromSpec(&statement_spec) : NULL;
     if (!statement_type || PyModule_AddObjectRef(module, "Client", client_type) != 0 ||
         PyModule_AddObjectRef(module, "Statement", statement_type) != 0 ||
-        PyModule_AddStringConstant(module, "version", dqlite_client_version()) != 0) {
+        PyModule_AddStringConstant(module, "version", dqlite_client_version()) != 0 ||
+        PyModule_AddIntConstant(module, "MAXIMUM_BATCH", DQLC_MAXIMUM_BATCH) != 0 ||
+        PyModule_AddIntConstant(module, "UNEXPECTED_CHANGES", DQLITE_CLIENT_UNEXPECTED_CHANGES) != 0) {
         Py_CLEAR(module);
     }
     Py_XDECREF(client_type);

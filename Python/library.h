@@ -54,4 +54,33 @@ int begin_transaction(Client *self, PyObject *takes_lock);
 void finalize_handles(struct handle *handle);
 void free_object(void *object);
 
+// MARK: values.c
+
+// Copies of values, each of which is a cell and its bytes. With them, a thread needs the GIL only once for many rows.
+struct cells {
+    char *bytes;
+    size_t size, capacity;
+    bool lacks_memory;
+};
+
+// Fills `value` for the parameter with this index, from 1 on. Returns the object that owns its bytes, or NULL.
+PyObject *convert_parameter(PyObject *parameter, int index, PyObject *adapt, Dqlite__Value *value);
+PyObject *make_names(char *const *texts, int count);
+// This needs no GIL.
+void copy_row(const dqlite_client_stmt *stmt, struct cells *cells);
+PyObject *make_rows(const struct cells *cells, int column_count);
+PyObject *describe_columns(const dqlite_client_stmt *stmt);
+
+// MARK: batch.c
+
+PyObject *find_parameters(PyObject *module, PyObject *arguments);
+PyObject *pack_statement(PyObject *module, PyObject *arguments);
+PyObject *client_run_batch(Client *self, PyObject *statements);
+PyObject *client_run_rows(Client *self, PyObject *statements);
+PyObject *client_can_batch_rows(Client *self, PyObject *none);
+// Adds a list of results of pack_statement().
+bool add_statements(Client *self, dqlite_client_batch *batch, PyObject *statements);
+// Ends a call like client_leave(), and frees the batch. Returns the results of its statements, or NULL.
+PyObject *leave_with_results(Client *self, dqlite_client_batch *batch, int status);
+
 #endif

@@ -1,9 +1,6 @@
 // The type Statement: its parameters and its rows.
 #include "library.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 // A fetch ends with the row that exceeds this number of bytes.
 enum { FETCH_SIZE = 256 << 10 };
 
@@ -12,22 +9,6 @@ typedef struct {
     Client *owner;
     struct handle *handle;
 } Statement;
-
-// Copies of values, each of which is a cell and its bytes. With them, a thread needs the GIL only once for many rows.
-struct cells {
-    char *bytes;
-    size_t size, capacity;
-    bool lacks_memory;
-};
-
-struct cell {
-    int type;
-    union {
-        int64_t integer;
-        double real;
-        size_t size;
-    };
-};
 
 PyObject *statement_new(PyObject *type, Client *owner, const char *sql) {
     Statement *self = (Statement *)PyType_GenericAlloc((PyTypeObject *)type, 0);
@@ -59,100 +40,31 @@ static void statement_dealloc(Statement *self) {
 }
 
 static PyObject *statement_parameter_names(Statement *self, PyObject *Py_UNUSED(none)) {
-    int count = dqlite_client_parameter_count(self->handle->stmt);
-    PyObject *names = PyTuple_New(count);
-    for (int index = 0; names && index < count; index++) {
-        PyObject *name = Py_BuildValue("z", dqlite_client_parameter_name(self->handle->stmt, index + 1));
-        if (!name || PyTuple_SetItem(names, index, name) != 0) Py_CLEAR(names);
+    return make_names(self->handle->stmt->names, dqlite_client_parameter_count(self->handle->stmt));
+}
+
+static int bind_converted(dqlite_client_stmt *stmt, int index, const Dqlite__Value *value) {
+    switch (value->kind_case) {
+    case DQLITE__VALUE__KIND_INTEGER:
+        return dqlite_client_bind_int64(stmt, index, value->integer);
+    case DQLITE__VALUE__KIND_REAL:
+        return dqlite_client_bind_double(stmt, index, value->real);
+    case DQLITE__VALUE__KIND_TEXT:
+        return dqlite_client_bind_text(stmt, index, (const char *)value->text.data, (int64_t)value->text.len);
+    case DQLITE__VALUE__KIND_BLOB:
+        return dqlite_client_bind_blob(stmt, index, value->blob.data, (int64_t)value->blob.len);
+    default:
+        return dqlite_client_bind_null(stmt, index);
     }
-    return names;
 }
 
-static bool is_basic(PyObject *value) {
-    return value == Py_None || PyLong_Check(value) || PyUnicode_Check(value) || PyFloat_Check(value) ||
-           PyBytes_Check(value);
-}
-
-// Runs no Python code unless it fails.
-static bool bind_basic(Statement *self, int index, PyObject *value) {
-    dqlite_client_stmt *stmt = self->handle->stmt;
-    int status;
-    if (value == Py_None) {
-        status = dqlite_client_bind_null(stmt, index);
-    } else if (PyLong_Check(value)) {
-        status = dqlite_client_bind_int64(stmt, index, PyLong_AsLongLong(value));
-    } else if (PyFloat_Check(value)) {
-        status = dqlite_client_bind_double(stmt, index, PyFloat_AsDouble(value));
-    } else if (PyUnicode_Check(value)) {
-        Py_ssize_t size = 0;
-        const char *text = PyUnicode_AsUTF8AndSize(value, &size);
-        status = dqlite_client_bind_text(stmt, index, text, size);
-    } else {
-        const char *bytes = PyBytes_AsString(value);
-        if (!bytes) return false;
-        status = dqlite_client_bind_blob(stmt, index, bytes, PyBytes_Size(value));
-    }
-    return client_succeeded(self->owner, status);
-}
-
-static bool bind_value(Statement *self, int index, PyObject *value) {
-    value = is_basic(value) ? Py_NewRef(value) : PyObject_CallFunction(self->owner->adapt, "iO", index, value);
-    bool is_bound = value && client_check(self->owner) && bind_basic(self, index, value);
-    Py_XDECREF(value);
+static bool bind_value(Statement *self, int index, PyObject *parameter) {
+    Dqlite__Value value;
+    PyObject *owner = convert_parameter(parameter, index, self->owner->adapt, &value);
+    bool is_bound = owner && client_check(self->owner) &&
+                    client_succeeded(self->owner, bind_converted(self->handle->stmt, index, &value));
+    Py_XDECREF(owner);
     return is_bound;
-}
-
-static void append(struct cells *cells, const void *bytes, size_t size) {
-    if (cells->size + size > cells->capacity) {
-        size_t capacity = 2 * cells->capacity + size + 512;
-        char *larger = realloc(cells->bytes, capacity);
-        if (!larger) {
-            cells->lacks_memory = true;
-            return;
-        }
-        cells->bytes = larger;
-        cells->capacity = capacity;
-    }
-    memcpy(cells->bytes + cells->size, bytes, size);
-    cells->size += size;
-}
-
-static void copy_row(const dqlite_client_stmt *stmt, struct cells *cells) {
-    for (int column = 0, count = dqlite_client_column_count(stmt); column < count; column++) {
-        struct cell cell = {.type = dqlite_client_column_type(stmt, column)};
-        const void *bytes = dqlite_client_column_blob(stmt, column);
-        if (cell.type == DQLITE_CLIENT_INTEGER) cell.integer = dqlite_client_column_int64(stmt, column);
-        if (cell.type == DQLITE_CLIENT_FLOAT) cell.real = dqlite_client_column_double(stmt, column);
-        if (bytes) cell.size = (size_t)dqlite_client_column_size(stmt, column);
-        append(cells, &cell, sizeof cell);
-        if (bytes) append(cells, bytes, cell.size);
-    }
-}
-
-static PyObject *take_value(const char **position) {
-    struct cell cell;
-    memcpy(&cell, *position, sizeof cell);
-    const char *bytes = *position += sizeof cell;
-    if (cell.type == DQLITE_CLIENT_INTEGER) return PyLong_FromLongLong(cell.integer);
-    if (cell.type == DQLITE_CLIENT_FLOAT) return PyFloat_FromDouble(cell.real);
-    if (cell.type == DQLITE_CLIENT_NULL) return Py_NewRef(Py_None);
-    *position += cell.size;
-    if (cell.type == DQLITE_CLIENT_TEXT) return PyUnicode_DecodeUTF8(bytes, (Py_ssize_t)cell.size, NULL);
-    return PyBytes_FromStringAndSize(bytes, (Py_ssize_t)cell.size);
-}
-
-static PyObject *make_rows(const struct cells *cells, int column_count) {
-    PyObject *rows = cells->lacks_memory ? PyErr_NoMemory() : PyList_New(0);
-    for (const char *position = cells->bytes; rows && position && position < cells->bytes + cells->size;) {
-        PyObject *row = PyTuple_New(column_count);
-        for (int column = 0; row && column < column_count; column++) {
-            PyObject *value = take_value(&position);
-            if (!value || PyTuple_SetItem(row, column, value) != 0) Py_CLEAR(row);
-        }
-        if (!row || PyList_Append(rows, row) != 0) Py_CLEAR(rows);
-        Py_XDECREF(row);
-    }
-    return rows;
 }
 
 // Unless `takes_lock` is None, the statement must run in a transaction.
@@ -192,17 +104,7 @@ static PyObject *statement_start(Statement *self, PyObject *arguments) {
 }
 
 static PyObject *statement_description(Statement *self, PyObject *Py_UNUSED(none)) {
-    int count = dqlite_client_column_count(self->handle->stmt);
-    if (count == 0) return Py_NewRef(Py_None);
-    PyObject *columns = PyTuple_New(count), *none = Py_None;
-    for (int index = 0; columns && index < count; index++) {
-        const char *text = dqlite_client_column_name(self->handle->stmt, index);
-        PyObject *name = PyUnicode_DecodeUTF8(text, (Py_ssize_t)strlen(text), "replace");
-        PyObject *column = name ? PyTuple_Pack(7, name, none, none, none, none, none, none) : NULL;
-        Py_XDECREF(name);
-        if (!column || PyTuple_SetItem(columns, index, column) != 0) Py_CLEAR(columns);
-    }
-    return columns;
+    return describe_columns(self->handle->stmt);
 }
 
 static PyObject *statement_reset(Statement *self, PyObject *Py_UNUSED(none)) {

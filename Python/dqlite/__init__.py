@@ -6,6 +6,7 @@
 See docs/python.md.
 """
 
+from ._batch import Batch
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._cursor import Cursor, Row
 from ._errors import (
@@ -20,6 +21,7 @@ from ._errors import (
     Outcome,
     ProgrammingError,
     SessionLostError,
+    UnexpectedChangesError,
     Warning,
 )
 from ._library import version as __version__
@@ -40,11 +42,11 @@ from ._values import (
 )
 
 __all__ = [
-    "BINARY", "DATETIME", "LEGACY_TRANSACTION_CONTROL", "NUMBER", "ROWID", "STRING", "Binary", "Connection", "Cursor",
-    "DataError", "DatabaseError", "Date", "DateFromTicks", "Error", "IntegrityError", "InterfaceError", "InternalError",
-    "NotSupportedError", "OperationalError", "Outcome", "ProgrammingError", "Row", "SessionLostError", "Time",
-    "TimeFromTicks", "Timestamp", "TimestampFromTicks", "Warning", "__version__", "apilevel", "connect", "paramstyle",
-    "register_adapter", "sqlite_version", "sqlite_version_info", "threadsafety",
+    "BINARY", "DATETIME", "LEGACY_TRANSACTION_CONTROL", "NUMBER", "ROWID", "STRING", "Batch", "Binary", "Connection",
+    "Cursor", "DataError", "DatabaseError", "Date", "DateFromTicks", "Error", "IntegrityError", "InterfaceError",
+    "InternalError", "NotSupportedError", "OperationalError", "Outcome", "ProgrammingError", "Row", "SessionLostError",
+    "Time", "TimeFromTicks", "Timestamp", "TimestampFromTicks", "UnexpectedChangesError", "Warning", "__version__",
+    "apilevel", "connect", "paramstyle", "register_adapter", "sqlite_version", "sqlite_version_info", "threadsafety",
 ]
 
 apilevel = "2.0"

@@ -8,7 +8,8 @@ from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar, overload
 
 from . import _errors, _library
-from ._cursor import Cursor, RowFactory, Transaction
+from ._batch import Batch
+from ._cursor import Cursor, RowFactory, Transaction, invalid_text
 from ._errors import ProgrammingError
 from ._statement import CHANGING_VERBS, Parameters, Statement
 from ._values import adapt
@@ -63,6 +64,8 @@ class Connection:
         self._transaction: Transaction | None = None
         # An object that stands for the current run of a function in write() or read().
         self._run: object = None
+        # The batch of the running function in optimistic().
+        self._writes: Batch | None = None
         # The iterators that executemany() has taken in the current run of the outermost function, and in earlier runs.
         # The keys are their IDs, because an iterator need not be hashable.
         self._iterators: dict[int, object] = {}
@@ -149,6 +152,23 @@ class Connection:
     def executescript(self, script: str, /) -> Cursor:
         return Cursor(self).executescript(script)
 
+    def executebatch(self, batch: Batch, /) -> list[Cursor]:
+        """Runs all statements or none, in one round trip, and returns a cursor with the results of each.
+
+        Outside a transaction, the batch commits by itself, and survives a failover. Inside one, it uses a savepoint.
+        """
+        with self._lock:
+            self._check_open()
+            try:
+                self._begin_for("")
+                results = self._client.run_batch(batch._statements)
+            except _errors.Error as error:
+                self._note(error, may_commit=False)
+                raise
+            except UnicodeDecodeError as cause:
+                raise invalid_text(cause, "unknown" if self.in_transaction else "committed") from None
+            return [Cursor(self)._show(result) for result in results]
+
     def commit(self) -> None:
         """Commits the transaction, if there is one. After an error, it remains, so commit again or roll back."""
         with self._lock:
@@ -190,11 +210,26 @@ class Connection:
         If the leader fails before the commit, this calls the function again, so keep it free of side effects. It never
         commits twice. An exception rolls back, and arrives unchanged. Inside another `write`, this uses a savepoint.
         """
-        return self._transact(function, writes=True)
+        return self._transact(function, "write")[0]
 
     def read(self, function: Callable[[Self], T], /) -> T:
         """Like `write`, but takes no lock. The function can run only SELECT or VALUES, and sees one snapshot."""
-        return self._transact(function, writes=False)
+        return self._transact(function, "read")[0]
+
+    def optimistic(self, function: Callable[[Self, Batch], T], /) -> tuple[T, list[Cursor]]:
+        """Calls `function(snapshot, writes)` without the write lock. It runs queries, and then adds to the batch.
+
+        In one round trip, the leader then checks that each query still has the same result, and commits the batch. If a
+        result has changed, this calls the function again with the lock, so keep it free of side effects. Returns the
+        function's result, and a cursor for each write. Inside `write`, the function runs once, in that transaction.
+        """
+        def call(_: Self) -> T:
+            self._writes = Batch()
+            return function(self, self._writes)
+
+        with self._lock:
+            value, results = self._transact(call, "optimistic")
+            return value, [Cursor(self)._show(result) for result in results]
 
     def reset_session(self) -> None:
         """Rolls back, and replaces the session with one that has only the `setup`."""
@@ -218,11 +253,13 @@ class Connection:
             self._is_closed = True
             self._statements.clear()
 
-    def _transact(self, function: Callable[[Self], T], writes: bool) -> T:
+    def _transact(
+        self, function: Callable[[Self], T], kind: Literal["write", "read", "optimistic"]
+    ) -> "tuple[T, list[_library.BatchResult]]":
         results: list[T] = []
         failures: list[Exception] = []
 
-        def run() -> bool:
+        def run() -> list[bytes] | None:
             results.clear()
             failures.clear()
             self._run, self._open_errors = object(), []
@@ -236,26 +273,30 @@ class Connection:
                 if self._client.was_signaled():
                     raise
                 failures.append(failure)
-            return not failures
+                return None
+            return self._writes._statements if self._writes else []
 
         with self._lock:
             self._check_open()
-            outer_run, outer_errors = self._run, self._open_errors
+            outer_run, outer_errors, outer_writes = self._run, self._open_errors, self._writes
             try:
-                self._client.transact(run, writes)
+                try:
+                    outputs = self._client.transact(run, kind)
+                except UnicodeDecodeError as cause:
+                    raise invalid_text(cause, "unknown" if outer_run else "committed") from None
                 if failures:
                     self._note_rollback()
                     raise failures[0]
             finally:
                 # This comes before any call, because a signal handler can raise an exception after each call.
-                self._run, self._open_errors = outer_run, outer_errors
+                self._run, self._open_errors, self._writes = outer_run, outer_errors, outer_writes
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
                 if not outer_run:
                     self._iterators, self._used_iterators = {}, {}
                 if self._is_closed:
                     self.close()
-        return results[0]
+        return results[0], outputs
 
     def _note_rollback(self) -> None:
         while self._open_errors:
@@ -350,7 +391,7 @@ class Connection:
             self._lock.release()
         else:
             self._client.abandon()
-            self._lock, self._run = threading.RLock(), None
+            self._lock, self._run, self._writes = threading.RLock(), None, None
 
 
 def _check_result(result: T) -> T:

@@ -9,10 +9,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from ._errors import Error, OperationalError, Outcome, ProgrammingError
-from ._statement import CHANGING_VERBS, Parameters, Statement, first_word
+from ._many import ManyRuns
+from ._statement import CHANGING_VERBS, Parameters, Statement, first_word, values_for
 
 if TYPE_CHECKING:
     from ._connection import Connection
+    from ._library import BatchResult
 
 RowFactory = Callable[["Cursor", tuple[Any, ...]], object]
 
@@ -23,7 +25,7 @@ def _widen(error: Error, outcome: Outcome) -> Error:
     return error
 
 
-def _invalid_text(cause: UnicodeDecodeError, outcome: Outcome) -> Error:
+def invalid_text(cause: UnicodeDecodeError, outcome: Outcome) -> Error:
     return _widen(OperationalError(f"a TEXT value is not UTF-8 ({cause}); select it with CAST(... AS BLOB)"), outcome)
 
 
@@ -108,8 +110,8 @@ class Cursor:
                 self._is_in_executemany = True
                 items = connection._iterate(parameters)
                 connection._begin_for(statement.verb)
-                for item in items:
-                    total += self._start(statement, item)[2]
+                for changes in self._run_each(statement, items, may_read_ahead=type(parameters) in (list, tuple)):
+                    total += changes
                     has_run = True
                     has_committed |= not self._transaction
             except Error as error:
@@ -205,14 +207,34 @@ class Cursor:
             connection._note(error, may_commit=False)
             raise
 
-    def _start(self, statement: Statement, parameters: Parameters) -> tuple[list[tuple[Any, ...]], bool, int, int]:
+    def _run_each(self, statement: Statement, items: Iterator[Parameters], may_read_ahead: bool) -> Iterator[int]:
+        """Yields the numbers of changed rows. An iterator would lose the items that were read ahead of an error."""
+        if may_read_ahead:
+            return ManyRuns(self.connection, statement, lambda row: self._start(statement, row, True)[2]).run(items)
+        return (self._start(statement, item)[2] for item in items)
+
+    def _show(self, result: BatchResult) -> Self:
+        """Makes this the cursor of a statement in a batch."""
+        self._rows, self.description, self.rowcount, self.lastrowid = result
+        self._rows.reverse()
+        self._run = self.connection._run
+        self._transaction = self.connection._transaction if self.connection.in_transaction else None
+        self._follows_write = True
+        return self
+
+    def _start(
+        self, statement: Statement, parameters: Any, is_adapted: bool = False
+    ) -> tuple[list[tuple[Any, ...]], bool, int, int]:
         """Runs a statement. Only a query that writes nothing can have more rows afterward."""
         connection = self.connection
         self._run = connection._run
         try:
             self._transaction = transaction = connection._begin_for(statement.verb, statement.only_reads)
             self._follows_write = transaction is not None and transaction.has_written
-            values = statement.values(parameters)
+            values = parameters if is_adapted else values_for(statement.names, parameters)
+            if connection._writes:
+                raise ProgrammingError(
+                    "a function in optimistic() cannot read its own writes; run all queries before the first add()")
             # The library ignores an interrupt between two of its calls.
             if connection._is_interrupted:
                 raise OperationalError("interrupted")
@@ -226,7 +248,7 @@ class Cursor:
                 # This lets a write finish.
                 statement.handle.reset()
                 outcome: Outcome = "unknown" if transaction else "committed"
-                raise _invalid_text(cause, "not committed" if statement.only_reads else outcome) from None
+                raise invalid_text(cause, "not committed" if statement.only_reads else outcome) from None
             return rows, has_more, changes, rowid
         except BaseException as error:
             with contextlib.suppress(Error):
@@ -252,7 +274,7 @@ class Cursor:
                 try:
                     self._rows, has_more, _, _ = remainder.handle.fetch()
                 except UnicodeDecodeError as cause:
-                    raise _invalid_text(cause, "not committed") from None
+                    raise invalid_text(cause, "not committed") from None
                 self._rows.reverse()
                 if has_more:
                     self._remainder = remainder

@@ -4,6 +4,8 @@ import re
 from types import SimpleNamespace
 from typing import Any, Literal, cast
 
+from . import _library
+
 try:
     import sqlite3
 except ImportError:
@@ -32,6 +34,8 @@ class Error(sqlite3.Error):
     """True if nothing was committed, and the statement or transaction may succeed if you run it again."""
     is_overload: bool = False
     """True if more writes arrive than the leader can run. Pass the refusal on, and do not repeat the write at once."""
+    failed_statement: int | None = None
+    """The index of the statement because of which a batch has failed, or None if there is no single one."""
     sqlite_errorcode: int | None = None  # type: ignore[assignment]
     """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
 
@@ -73,6 +77,10 @@ class IntegrityError(DatabaseError, sqlite3.IntegrityError):
     """A constraint has failed."""
 
 
+class UnexpectedChangesError(IntegrityError):
+    """A statement of a batch has changed another number of rows than it requires."""
+
+
 class InternalError(DatabaseError, sqlite3.InternalError):
     """SQLite has reported an internal error."""
 
@@ -111,12 +119,17 @@ _TERMS = {
 
 
 def make_error(
-    code: int, message: bytes, sqlite_code: int = 0, outcome: int = 1, is_temporary: int = 0, is_overload: int = 0
+    code: int, message: bytes, sqlite_code: int = 0, outcome: int = 1, is_temporary: int = 0, is_overload: int = 0,
+    position: int = 0,
 ) -> Error:
     """Returns the exception for an error of the C library."""
     kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _ERROR else _CLASSES.get(code)
+    if sqlite_code == _library.UNEXPECTED_CHANGES:
+        kind = UnexpectedChangesError
     text = re.sub("|".join(map(re.escape, _TERMS)), lambda term: _TERMS[term[0]], message.decode(errors="replace"))
     error = (kind or OperationalError)(text)
     error.outcome, error.sqlite_errorcode = _OUTCOMES[outcome], sqlite_code or None
     error.is_temporary, error.is_overload = bool(is_temporary), bool(is_overload)
+    if position:
+        error.failed_statement = position - 1
     return error

@@ -1,11 +1,22 @@
 # The extension module. dqlite-client.h describes the functions behind it.
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 version: str
+MAXIMUM_BATCH: int
+UNEXPECTED_CHANGES: int
 
 # Some rows, whether more may follow, the number of changed rows, and the last rowid.
 _Part: TypeAlias = tuple[list[tuple[Any, ...]], bool, int, int]
+_Description: TypeAlias = tuple[tuple[str, None, None, None, None, None, None], ...] | None
+# The rows of a statement in a batch, their description, the number of changed rows, and the last rowid.
+BatchResult: TypeAlias = tuple[list[tuple[Any, ...]], _Description, int, int]
+
+def find_parameters(sql: str, /) -> tuple[str | None, ...]:
+    """Returns the name of each parameter, without asking a node."""
+
+def pack(sql: str, values: tuple[object, ...], changes: int, adapt: Callable[[int, object], str | bytes], /) -> bytes:
+    """Returns a statement for a batch. Unless `changes` is -1, it must change so many rows."""
 
 def scan(sql: str, /) -> tuple[bool, str]:
     """Returns whether the SQL is one query that only reads, and the text after its first statement."""
@@ -15,7 +26,7 @@ class Statement:
     def start(self, values: tuple[object, ...], takes_lock: bool | None, /) -> _Part:
         """Unless `takes_lock` is None, this first begins a transaction if none is open."""
     def fetch(self) -> _Part: ...
-    def description(self) -> tuple[tuple[str, None, None, None, None, None, None], ...] | None: ...
+    def description(self) -> _Description: ...
     def reset(self) -> None: ...
 
 class Client:
@@ -27,12 +38,25 @@ class Client:
     def set_tls(self, certificate: bytes, key: bytes, ca: bytes, server_name: str | None, /) -> None: ...
     def prepare(self, sql: str, /) -> Statement: ...
     def run_script(self, sql: str, /) -> None: ...
+    def run_batch(self, statements: list[bytes], /) -> list[BatchResult]: ...
+    def can_batch_rows(self) -> bool:
+        """Returns whether a transaction is open, on a leader with FEATURE_TRANSPARENT_BATCHES."""
+    def run_rows(self, statements: list[bytes], /) -> int | None:
+        """Runs a batch in which each statement has the time of a call, and returns the sum of their changes.
+
+        Returns None, and runs nothing, unless can_batch_rows(). A failure that is "not committed" restores the counts.
+        """
     def begin(self, takes_lock: bool, /) -> None: ...
     def commit(self) -> None: ...
     def rollback(self) -> None: ...
     def reset_session(self) -> None: ...
-    def transact(self, callback: Callable[[], bool], writes: bool, /) -> None:
-        """The callback returns whether to commit. If it raises, it does not run again, and this raises the same."""
+    def transact(
+        self, callback: Callable[[], list[bytes] | None], kind: Literal["write", "read", "optimistic"], /,
+    ) -> list[BatchResult]:
+        """The callback returns None to roll back, or else the writes, which only an optimistic transaction has.
+
+        If it raises, it does not run again, and this raises the same.
+        """
     def was_signaled(self) -> bool:
         """Returns whether a signal handler has stopped a call of the current transact()."""
     def transaction_state(self) -> int: ...

@@ -47,35 +47,42 @@ def dropped_table(sql: str) -> str | None:
     return name[1:-1] if name[0] == "[" else name
 
 
+def scan_one(sql: str) -> bool:
+    """Refuses SQL with several statements, and returns whether it only reads."""
+    if "\0" in sql:
+        raise ProgrammingError("the SQL contains NUL; only a parameter can")
+    is_query, rest = _library.scan(sql)
+    if first_word(rest):
+        raise ProgrammingError("the SQL has several statements; use executescript()")
+    return is_query
+
+
 class Statement:
     """One statement. Creating it takes a round trip."""
 
     __slots__ = "__weakref__", "handle", "names", "only_reads", "sql", "verb"
 
     def __init__(self, client: _library.Client, sql: str) -> None:
-        if "\0" in sql:
-            raise ProgrammingError("the SQL contains NUL; only a parameter can")
-        self.only_reads, rest = _library.scan(sql)
-        if first_word(rest):
-            raise ProgrammingError("the SQL has several statements; use executescript()")
+        self.only_reads = scan_one(sql)
         self.sql, self.verb = sql, first_word(sql)
         self.handle = client.prepare(sql)
         self.names = self.handle.parameter_names()
 
-    def values(self, parameters: Any) -> tuple[object, ...]:
-        """Returns a value for each parameter of the statement."""
-        if type(parameters) is not tuple:
-            if type(parameters) is not list and isinstance(parameters, Mapping):
-                parameters = [_look_up(name, parameters) for name in self.names]
-            elif not hasattr(parameters, "__getitem__"):
-                raise ProgrammingError(f"parameters must be a sequence or a mapping, not {type(parameters).__name__}")
-            parameters = tuple(parameters)
-        if len(parameters) != len(self.names):
-            raise ProgrammingError(f"the statement has {len(self.names)} parameters, but got {len(parameters)} values")
-        if adapters:
-            return tuple(adapters[type(value)](value) if type(value) in adapters else value for value in parameters)
-        values: tuple[object, ...] = parameters
-        return values
+
+def values_for(names: tuple[str | None, ...], parameters: Any) -> tuple[object, ...]:
+    """Returns a value for each parameter of a statement, whose parameters have these names."""
+    if type(parameters) is not tuple:
+        if type(parameters) is not list and isinstance(parameters, Mapping):
+            parameters = [_look_up(name, parameters) for name in names]
+        elif not hasattr(parameters, "__getitem__"):
+            raise ProgrammingError(f"parameters must be a sequence or a mapping, not {type(parameters).__name__}")
+        parameters = tuple(parameters)
+    if len(parameters) != len(names):
+        raise ProgrammingError(f"the statement has {len(names)} parameters, but got {len(parameters)} values")
+    if adapters:
+        return tuple(adapters[type(value)](value) if type(value) in adapters else value for value in parameters)
+    values: tuple[object, ...] = parameters
+    return values
 
 
 def _look_up(name: str | None, parameters: Mapping[str, object]) -> object:

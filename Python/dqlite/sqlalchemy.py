@@ -37,6 +37,8 @@ _LEVELS: list[IsolationLevel] = ["READ UNCOMMITTED", "READ COMMITTED", "SERIALIZ
 _LOCKING_VERBS = frozenset(["ALTER", "CREATE", "DROP", "SAVEPOINT"])
 # An execution option for a transaction that cannot commit a change, and so needs no savepoints.
 _COMMITS_NOTHING = "dqlite_commits_nothing"
+# An execution option for the end of a write(), whose COMMIT releases all savepoints.
+_COMMITS_NEXT = "dqlite_commits_next"
 # As in SQLite without a shared cache, READ UNCOMMITTED can be set and read back, but has no effect.
 _levels = weakref.WeakKeyDictionary[dqlite.Connection, IsolationLevel]()
 
@@ -237,7 +239,7 @@ class Dialect(SQLiteDialect):
             super().do_savepoint(connection, name)  # type: ignore[no-untyped-call]
 
     def do_release_savepoint(self, connection: Connection, name: str) -> None:
-        if _needs_savepoints(connection):
+        if _needs_savepoints(connection) and not connection.get_execution_options().get(_COMMITS_NEXT):
             super().do_release_savepoint(connection, name)  # type: ignore[no-untyped-call]
 
     def do_rollback_to_savepoint(self, connection: Connection, name: str) -> None:
@@ -385,12 +387,13 @@ class _Transaction(Generic[T]):
         own_errors = weakref.WeakSet[dqlite.Error]()
 
         def call(_: dqlite.Connection) -> T:
-            connection.execution_options(**{_COMMITS_NOTHING: not self.writes})
+            connection.execution_options(**{_COMMITS_NOTHING: not self.writes, _COMMITS_NEXT: False})
             try:
                 with _attempt(self.factory, connection) as session:
                     self.after_commit = _HeldListeners(session).release
                     result = self.function(session)
                     if session.in_transaction():
+                        connection.execution_options(**{_COMMITS_NEXT: True})
                         session.commit()
             except dqlite.Error as error:
                 own_errors.add(error)

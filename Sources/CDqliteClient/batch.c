@@ -59,14 +59,23 @@ void dqlite_client_batch_free(dqlite_client_batch *batch) {
     free(batch);
 }
 
-// Returns a deep copy, or NULL without memory.
-static Dqlite__BatchStatement *copy(const Dqlite__BatchStatement *statement) {
-    uint8_t *bytes = malloc(dqlite__batch_statement__get_packed_size(statement) + 1);
-    if (!bytes) return NULL;
-    size_t size = dqlite__batch_statement__pack(statement, bytes);
-    Dqlite__BatchStatement *result = dqlite__batch_statement__unpack(NULL, size, bytes);
-    free(bytes);
-    return result;
+size_t dqlc_batch_count(const dqlite_client_batch *batch) {
+    return batch->count;
+}
+
+int dqlc_batch_add_packed(dqlite_client_batch *batch, const uint8_t *bytes, size_t size) {
+    struct dqlc_error *error = &batch->client->error;
+    if (batch->count == batch->capacity) {
+        size_t capacity = 2 * batch->capacity + 8;
+        Dqlite__BatchStatement **statements = realloc(batch->statements, capacity * sizeof *statements);
+        if (!statements) return dqlc_fail_memory(error);
+        batch->statements = statements;
+        batch->capacity = capacity;
+    }
+    batch->statements[batch->count] = dqlite__batch_statement__unpack(NULL, size, bytes);
+    if (!batch->statements[batch->count]) return dqlc_fail_memory(error);
+    batch->count++;
+    return DQLITE_CLIENT_OK;
 }
 
 int dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt *stmt, int64_t required_changes) {
@@ -77,13 +86,6 @@ int dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt
     }
     int status = dqlc_check_parameters(stmt, error);
     if (status != DQLITE_CLIENT_OK) return status;
-    if (batch->count == batch->capacity) {
-        size_t capacity = 2 * batch->capacity + 8;
-        Dqlite__BatchStatement **statements = realloc(batch->statements, capacity * sizeof *statements);
-        if (!statements) return dqlc_fail_memory(error);
-        batch->statements = statements;
-        batch->capacity = capacity;
-    }
     Dqlite__BatchStatement statement = DQLITE__BATCH_STATEMENT__INIT;
     statement.sql = stmt->sql;
     statement.n_parameters = stmt->parameter_count;
@@ -92,9 +94,12 @@ int dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt
         statement.optional_required_changes_case = DQLITE__BATCH_STATEMENT__OPTIONAL_REQUIRED_CHANGES_REQUIRED_CHANGES;
         statement.required_changes = (uint64_t)required_changes;
     }
-    if (!(batch->statements[batch->count] = copy(&statement))) return dqlc_fail_memory(error);
-    batch->count++;
-    return DQLITE_CLIENT_OK;
+    // Encoding and decoding make a deep copy.
+    uint8_t *bytes = malloc(dqlite__batch_statement__get_packed_size(&statement) + 1);
+    if (!bytes) return dqlc_fail_memory(error);
+    status = dqlc_batch_add_packed(batch, bytes, dqlite__batch_statement__pack(&statement, bytes));
+    free(bytes);
+    return status;
 }
 
 // Adds the output in one row of the result.
@@ -133,26 +138,39 @@ static int receive_outputs(dqlite_client_batch *batch, Dqlite__Response *part) {
     }
 }
 
-int dqlite_client_batch_run(dqlite_client_batch *batch) {
+int dqlc_batch_run(dqlite_client_batch *batch, struct dqlc_reads reads) {
     dqlite_client *client = batch->client;
     forget_outputs(batch);
-    int status = dqlc_enter(client);
-    if (status != DQLITE_CLIENT_OK) return status;
     if (!(batch->outputs = calloc(batch->count + 1, sizeof *batch->outputs))) return dqlc_fail_memory(&client->error);
-    Dqlite__AtomicBatchRequest body = DQLITE__ATOMIC_BATCH_REQUEST__INIT;
-    body.n_statements = batch->count;
-    body.statements = batch->statements;
+    Dqlite__AtomicBatchRequest atomic = DQLITE__ATOMIC_BATCH_REQUEST__INIT;
+    Dqlite__OptimisticBatchRequest optimistic = DQLITE__OPTIMISTIC_BATCH_REQUEST__INIT;
+    atomic.n_statements = optimistic.n_statements = batch->count;
+    atomic.statements = optimistic.statements = batch->statements;
+    optimistic.n_reads = reads.count;
+    optimistic.reads = reads.items;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.body_case = DQLITE__REQUEST__BODY_ATOMIC_BATCH;
-    request.atomic_batch = &body;
+    if (reads.count == 0) {
+        request.body_case = DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+        request.atomic_batch = &atomic;
+    } else {
+        request.body_case = DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH;
+        request.optimistic_batch = &optimistic;
+    }
+    struct dqlc_sql_traits traits = {.only_reads = reads.count > 0 && batch->count == 0};
     Dqlite__Response *part;
-    status = dqlc_run(client, &request, (struct dqlc_sql_traits){0}, DQLITE__RESPONSE__BODY_ROWS, &part);
+    int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &part);
     if (status == DQLITE_CLIENT_OK) status = receive_outputs(batch, part);
     if (status == DQLITE_CLIENT_OK) return status;
     forget_outputs(batch);
     if (client->error.failed_statement <= batch->count)
         batch->failed_statement = (int)client->error.failed_statement - 1;
     return status;
+}
+
+int dqlite_client_batch_run(dqlite_client_batch *batch) {
+    forget_outputs(batch);
+    int status = dqlc_enter(batch->client);
+    return status == DQLITE_CLIENT_OK ? dqlc_batch_run(batch, (struct dqlc_reads){0}) : status;
 }
 
 int dqlite_client_batch_failed_statement(const dqlite_client_batch *batch) {
@@ -177,13 +195,17 @@ int64_t dqlite_client_batch_row_count(const dqlite_client_batch *batch, int inde
     return rows && rows->n_columns > 0 ? (int64_t)(rows->n_values / rows->n_columns) : 0;
 }
 
+const dqlite_client_stmt *dqlc_batch_columns(dqlite_client_batch *batch, int index) {
+    Dqlite__RowsResponse *rows = batch->part.rows = output_of(batch, index)->rows;
+    batch->row = (dqlite_client_stmt){0};
+    if (rows) batch->row = (dqlite_client_stmt){.column_count = rows->n_columns, .columns = rows->columns};
+    return &batch->row;
+}
+
 const dqlite_client_stmt *dqlite_client_batch_row(dqlite_client_batch *batch, int index, int64_t row) {
     if (row < 0 || row >= dqlite_client_batch_row_count(batch, index)) return NULL;
-    Dqlite__RowsResponse *rows = batch->part.rows = output_of(batch, index)->rows;
-    batch->row = (dqlite_client_stmt){
-        .column_count = rows->n_columns,
-        .columns = rows->columns,
-        .part = &batch->part,
-        .position = (size_t)row * rows->n_columns};
+    dqlc_batch_columns(batch, index);
+    batch->row.part = &batch->part;
+    batch->row.position = (size_t)row * batch->row.column_count;
     return &batch->row;
 }

@@ -17,12 +17,11 @@ int64_t dqlite_client_last_insert_rowid(const dqlite_client *client) {
     return client->last_insert_rowid;
 }
 
-void dqlc_save_counts(dqlite_client *client) {
-    client->earlier_counts = (struct dqlc_counts){client->changes, client->last_insert_rowid, client->renewal.state};
+struct dqlc_counts dqlc_current_counts(const dqlite_client *client) {
+    return (struct dqlc_counts){client->changes, client->last_insert_rowid, client->renewal.state};
 }
 
-void dqlc_restore_counts(dqlite_client *client) {
-    const struct dqlc_counts *earlier = &client->earlier_counts;
+void dqlc_set_counts(dqlite_client *client, const struct dqlc_counts *earlier) {
     client->changes = earlier->changes;
     client->last_insert_rowid = earlier->last_insert_rowid;
     Dqlite__SessionState *state = &client->renewal.state;
@@ -33,6 +32,14 @@ void dqlc_restore_counts(dqlite_client *client) {
     state->last_insert_rowid = earlier->session.last_insert_rowid;
     state->changes = earlier->session.changes;
     state->total_changes = earlier->session.total_changes;
+}
+
+void dqlc_save_counts(dqlite_client *client) {
+    client->earlier_counts = dqlc_current_counts(client);
+}
+
+void dqlc_restore_counts(dqlite_client *client) {
+    dqlc_set_counts(client, &client->earlier_counts);
 }
 
 int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state) {

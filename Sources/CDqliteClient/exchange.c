@@ -55,7 +55,8 @@ static void fail_canceled(dqlite_client *client) {
 // steps each have their own deadline. A COMMIT waits for no lock, and has a known outcome more often without a limit.
 static uint64_t timeout_of(const dqlite_client *client, const Dqlite__Request *request) {
     bool is_one_call = request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL ||
-                       request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH || client->call.locks_without_rows;
+                       request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH ||
+                       request->body_case == DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH || client->call.locks_without_rows;
     if (!is_one_call || client->call.ends_transaction) return 0;
     int64_t rest = client->call.deadline - dqlc_now();
     return rest > 0 ? (uint64_t)rest : 1;

@@ -32,6 +32,8 @@ enum {
     DQLC_ADDRESS_SIZE = 264,
     // The number of IP addresses that the client uses for one host name.
     DQLC_MAXIMUM_ENDPOINTS = 8,
+    // The number of statements and checked reads in a batch.
+    DQLC_MAXIMUM_BATCH = 10000,
 };
 
 // The codes of failures that several files need. See "Failures" in docs/protocol.md.
@@ -173,6 +175,7 @@ struct dqlc_link {
     int64_t applied_time;
     // The node reports these when it opens the database.
     bool serves_local_reads, knows_resolve, knows_await_change, knows_batches, reports_ends, reports_session_state;
+    bool has_transparent_batches;
     int64_t heartbeat_interval;
     // Whether a transaction needs heartbeats, and when the next one is due.
     bool needs_heartbeats;
@@ -227,8 +230,9 @@ struct dqlc_sql_traits {
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
-// Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns false without memory.
-bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count);
+// Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns the highest index of
+// a parameter, or -1 without memory.
+int dqlc_sql_name_parameters(const char *sql, char **names, size_t count);
 
 // MARK: client.c
 
@@ -328,6 +332,8 @@ struct dqlite_client {
     // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
     struct dqlc_error cause;
     struct dqlc_callback callback;
+    // The state of dqlite_client_optimistic(), or NULL.
+    struct dqlc_optimistic *optimistic;
     // The maximum lag of local reads in milliseconds, or -1 if the client uses the leader.
     int64_t local_lag;
     // The highest commit index that local reads must include.
@@ -501,12 +507,40 @@ int dqlc_leave_session(dqlite_client *client, int status);
 
 // Records the counts of the call's statement.
 void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid);
+struct dqlc_counts dqlc_current_counts(const dqlite_client *client);
+// Returns to earlier counts. The session on the node gets them before its next request.
+void dqlc_set_counts(dqlite_client *client, const struct dqlc_counts *earlier);
 // Remembers the counts, before a statement or a transaction that may have to be repeated.
 void dqlc_save_counts(dqlite_client *client);
 // Returns to those counts, after an attempt that has committed nothing.
 void dqlc_restore_counts(dqlite_client *client);
 // Gives the counts of `state` to the client's session on the node.
 int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state);
+
+// MARK: batch.c
+
+struct dqlc_reads {
+    Dqlite__CheckedRead **items;
+    size_t count;
+};
+
+size_t dqlc_batch_count(const dqlite_client_batch *batch);
+// Adds an encoded BatchStatement.
+int dqlc_batch_add_packed(dqlite_client_batch *batch, const uint8_t *bytes, size_t size);
+// Runs a batch, unless one of the reads has another result now. Call dqlc_enter() first.
+int dqlc_batch_run(dqlite_client_batch *batch, struct dqlc_reads reads);
+// Like dqlite_client_batch_row(), but the handle has only the names of the columns, and needs no row.
+const dqlite_client_stmt *dqlc_batch_columns(dqlite_client_batch *batch, int index);
+
+// MARK: optimistic.c
+
+// These do nothing outside of an optimistic transaction.
+// Fails unless the query may run, and otherwise records it, and asks for its digest.
+int dqlc_record_query(dqlite_client *client, Dqlite__Request *request);
+// Takes the digest out of the last part of that query's result.
+void dqlc_record_digest(dqlite_client *client, Dqlite__RowsResponse *rows);
+// Notes that the callback has seen something that the leader cannot check.
+void dqlc_record_failure(dqlite_client *client);
 
 // MARK: local.c
 

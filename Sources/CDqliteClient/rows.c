@@ -65,7 +65,8 @@ int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, siz
 }
 
 // Checks a part that has arrived, and notes whether it is the last one.
-static int check_part(dqlite_client_stmt *stmt, const Dqlite__RowsResponse *rows) {
+static int check_part(dqlite_client_stmt *stmt, Dqlite__RowsResponse *rows) {
+    if (!rows->more) dqlc_record_digest(stmt->client, rows);
     stmt->client->receiver = rows->more ? stmt : NULL;
     return dqlc_check_rows(stmt->client, rows, stmt->column_count);
 }
@@ -81,7 +82,9 @@ static int start(dqlite_client_stmt *stmt) {
     request.wants_declared_types = client->options[DQLITE_CLIENT_DECLARED_TYPES] != 0;
     request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
     request.query_sql = &query;
-    int status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
+    int status = dqlc_record_query(client, &request);
+    if (status != DQLITE_CLIENT_OK) return status;
+    status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
     if (status != DQLITE_CLIENT_OK) return status;
     // Only the last part has the counts, or none if the node is older. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);

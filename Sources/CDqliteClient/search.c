@@ -165,6 +165,7 @@ static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse
     // StatementEnd has no feature of its own, but came with this one.
     link->reports_ends = has_feature(opened, DQLITE__FEATURE__FEATURE_CHECKED_READS);
     link->reports_session_state = has_feature(opened, DQLITE__FEATURE__FEATURE_SESSION_STATE);
+    link->has_transparent_batches = has_feature(opened, DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES);
     uint64_t interval = opened->heartbeat_interval_ms;
     link->heartbeat_interval = interval == 0 ? 0 : interval < 10 ? 10 : interval > 60000 ? 60000 : (int64_t)interval;
 }

@@ -144,7 +144,7 @@ static bool is_among(const char *name, size_t size, char *const *names, size_t c
 }
 
 // As in SQLite, a parameter gets the index after the highest so far, unless it has a number or repeats a name.
-bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count) {
+int dqlc_sql_name_parameters(const char *sql, char **names, size_t count) {
     size_t highest = 0;
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (!is_parameter(token)) continue;
@@ -154,7 +154,7 @@ bool dqlc_sql_name_parameters(const char *sql, char **names, size_t count) {
         if (index < 1 || index > count) continue;
         if (index > highest) highest = index;
         if (size == 1 || names[index - 1]) continue;
-        if (!(names[index - 1] = strndup(token, size))) return false;
+        if (!(names[index - 1] = strndup(token, size))) return -1;
     }
-    return true;
+    return (int)highest;
 }

@@ -96,6 +96,7 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     uint64_t count = 0;
     int status = dqlc_enter(client);
     if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, &count);
+    if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
     if (status != DQLITE_CLIENT_OK) return status;
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
     if (!stmt) return dqlc_fail_memory(&client->error);
@@ -109,7 +110,7 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     stmt->names = calloc((size_t)count + 1, sizeof *stmt->names);
     bool has_memory = stmt->sql && stmt->values && stmt->parameters && stmt->names;
     if (has_memory) stmt->parameter_count = (size_t)count;
-    if (!has_memory || !dqlc_sql_name_parameters(sql, stmt->names, stmt->parameter_count)) {
+    if (!has_memory || dqlc_sql_name_parameters(sql, stmt->names, stmt->parameter_count) < 0) {
         dqlite_client_finalize(stmt);
         return dqlc_fail_memory(&client->error);
     }

@@ -27,6 +27,12 @@ static int open_snapshot(dqlite_client *client, uint64_t session_id) {
     request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
     request.query_sql = &query;
     client->is_snapshot = true;
+    dqlc_adopt(client);
+    // The leader checks the queries of an optimistic transaction later, so the first one can open the snapshot.
+    if (client->optimistic && client->link) {
+        dqlc_save_counts(client);
+        return DQLITE_CLIENT_OK;
+    }
     Dqlite__Response *response;
     struct dqlc_sql_traits traits = {.only_reads = true};
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &response);

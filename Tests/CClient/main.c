@@ -88,6 +88,7 @@ int main(int argc, char **argv) {
         if (!has_old_nodes()) test_sessions(argv[2]);
         if (!has_old_nodes()) test_renewal(argv[2]);
         if (!has_old_nodes()) test_callbacks(argv[2]);
+        if (!has_old_nodes()) test_optimistic(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);

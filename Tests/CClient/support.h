@@ -42,6 +42,7 @@ void test_scripts(const char *addresses);
 void test_sessions(const char *addresses);
 void test_renewal(const char *addresses);
 void test_callbacks(const char *addresses);
+void test_optimistic(const char *addresses);
 // These need a single node that limits the duration of transactions. The second one freezes it.
 void test_repetition_in_one_session(const char *addresses);
 void test_timeout_of_a_reset(const char *addresses);

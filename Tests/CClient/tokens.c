@@ -33,7 +33,7 @@ static void compare(sqlite3 *plain, const char *sql) {
         size_t parameters = (size_t)sqlite3_bind_parameter_count(stmt);
         has_parameters |= parameters > 0;
         char *names[LINE_SIZE] = {0}, *text = strndup(start, (size_t)(rest - start));
-        HOLDS(dqlc_sql_name_parameters(text, names, parameters));
+        HOLDS(dqlc_sql_name_parameters(text, names, LINE_SIZE) == (int)parameters);
         for (size_t index = 0; index < parameters; index++) {
             const char *name = sqlite3_bind_parameter_name(stmt, (int)index + 1);
             HOLDS(name && names[index] ? strcmp(name, names[index]) == 0 : name == names[index]);

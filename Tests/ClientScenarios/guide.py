@@ -1,6 +1,7 @@
 """Kills, transfers, or cuts off the leader before each request of the function `sell` in docs/clients.md.
 
-Further programs take the number of their sale from an earlier rowid, an earlier count, or an iterator.
+Further programs take the number of their sale from an earlier rowid, an earlier count, or an iterator, or are
+optimistic.
 
 Usage: guide.py DQLITE [--full] [c=PREFIX] [go=go] [python=INTERPRETER]
 
@@ -98,6 +99,49 @@ def sell(connection, *row):
     return "-"
 """
 
+# A batch has no COMMIT, so a comment marks its request.
+OPTIMISTIC_SALE = [
+    "SELECT stock FROM item", "INSERT INTO sale VALUES (1, 1)", "UPDATE item SET stock = ? /* COMMIT */"]
+
+OPTIMISTIC_IN_C = r"""
+#include <dqlite-client.h>
+#include <stdio.h>
+static dqlite_client_stmt *query, *insert, *update;
+static int sell(dqlite_client *client, dqlite_client_batch *writes, void *left) {
+    (void)client;
+    int status = dqlite_client_step(query);
+    if (status != DQLITE_CLIENT_ROW) return status;
+    status = dqlite_client_bind_int64(update, 1, *(int *)left = (int)dqlite_client_column_int64(query, 0) - 1);
+    if (!status) status = dqlite_client_batch_add(writes, insert, 1);
+    return status ? status : dqlite_client_batch_add(writes, update, 1);
+}
+int main(int argc, char **argv) {
+    dqlite_client *client;
+    dqlite_client_batch *writes;
+    int left, status = dqlite_client_open(argv[argc - 2], argv[argc - 1], &client);
+    if (!status) status = dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 60000);
+    if (!status) status = dqlite_client_prepare(client, argv[1], &query);
+    if (!status) status = dqlite_client_prepare(client, argv[2], &insert);
+    if (!status) status = dqlite_client_prepare(client, argv[3], &update);
+    if (!status) status = dqlite_client_batch_new(client, &writes);
+    if (!status) puts("ready"), fflush(stdout), getchar();
+    if (!status) status = dqlite_client_optimistic(client, writes, sell, &left);
+    return status ? puts(dqlite_client_error_message(client)) : printf("%d\n", left) < 0;
+}
+"""
+
+OPTIMISTIC_IN_PYTHON = f"""
+import dqlite
+def sell(connection, *_):
+    def try_sale(snapshot, writes):
+        query, insert, update = {OPTIMISTIC_SALE}
+        (stock,) = snapshot.execute(query).fetchone()
+        writes.add(insert)
+        writes.add(update, [stock - 1])
+        return stock - 1
+    return connection.optimistic(try_sale)[0]
+"""
+
 # go-dqlite always connects to the address that the leader advertises.
 MAIN_IN_GO = """package main
 import ("context"; "database/sql"; "fmt"; "net"; "os"; "strings"; "time")
@@ -145,6 +189,7 @@ def build(language, tool):
         pathlib.Path("sell.py").write_text(example("sell.py") + MAIN_IN_PYTHON)
         return {
             "python": [tool, "sell.py"], "iterator": [tool, "-c", ITERATOR_IN_PYTHON + MAIN_IN_PYTHON],
+            "python-optimistic": [tool, "-c", OPTIMISTIC_IN_PYTHON + MAIN_IN_PYTHON],
             **{f"python-{name}": command for name, command in with_counts(tool, "-c", COUNTS_IN_PYTHON).items()}}
     if language == "go":
         pathlib.Path("sell.go").write_text(example("sell.go"))
@@ -155,10 +200,13 @@ def build(language, tool):
     code = example("sell.c")
     pathlib.Path("sell.c").write_text(code + MAIN_IN_C % tuple(re.findall(r"; +// ([A-Z].*)", code)))
     pathlib.Path("counts.c").write_text(COUNTS_IN_C)
-    for name in "sell", "counts":
+    pathlib.Path("optimistic.c").write_text(OPTIMISTIC_IN_C)
+    for name in "sell", "counts", "optimistic":
         subprocess.run(["cc", "-std=c11", "-Wall", "-Wextra", "-Werror", "-pthread", f"-I{tool}/include", f"{name}.c",
                         f"{tool}/lib/libdqlite-client.a", "-lprotobuf-c", "-o", name], check=True)
-    return {"c": ["./sell"], "session": ["./sell", "--session"], **with_counts("./counts")}
+    return {
+        "c": ["./sell"], "session": ["./sell", "--session"], "optimistic": ["./optimistic", *OPTIMISTIC_SALE],
+        **with_counts("./counts")}
 
 
 def leads(node):

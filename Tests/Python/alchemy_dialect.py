@@ -482,6 +482,16 @@ class Functions(WithNode):
         write(self.engine, function)
         self.expect("a", "b")
 
+    def test_the_commit_needs_no_release(self):
+        statements = []
+        event.listen(self.engine, "before_cursor_execute", lambda *call: statements.append(call[2].split()[0]))
+        write(self.engine, lambda session: session.add(Note(body="a")))
+        self.assertEqual(statements, ["SAVEPOINT", "INSERT"])
+        with self.engine.connect() as connection, connection.begin_nested():
+            pass
+        self.assertEqual(statements[2:], ["SAVEPOINT", "RELEASE"])
+        self.expect("a")
+
     def test_an_exception_undoes_a_commit_and_arrives_unchanged(self):
         def function(session):
             event.listen(session, "after_commit", self.fail)

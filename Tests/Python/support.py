@@ -1,9 +1,11 @@
 """Nodes and connections for the tests of the package. DQLITE names the program, and FULL_SIZE=yes the long tier."""
 
+import contextlib
 import itertools
 import os
 import pathlib
 import sys
+import threading
 import unittest
 
 import dqlite
@@ -54,6 +56,24 @@ class NodeTest(unittest.TestCase):
 
     def sent(self, text):
         return sum(requests.count(text.encode()) for requests in self.link.requests)
+
+    @contextlib.contextmanager
+    def cut_before(self, number, text=b""):
+        """Cuts the link instead of delivering a request, counted from 0. Yields a list that has an item after that."""
+        def cut():
+            wait_until(lambda: self.link.held or is_over.is_set(), pause=0.001)
+            if self.link.held:
+                cuts.append(self.link.cut())
+            self.link.release()
+
+        cuts, is_over, thread = [], threading.Event(), threading.Thread(target=cut)
+        self.link.hold(text, skips=number)
+        thread.start()
+        try:
+            yield cuts
+        finally:
+            is_over.set()
+            thread.join()
 
     def fails(self, kind, outcome, function, *arguments):
         with self.assertRaises(kind) as caught:

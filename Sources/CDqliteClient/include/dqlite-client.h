@@ -455,6 +455,25 @@ DQLITE_CLIENT_API int64_t dqlite_client_batch_row_count(const dqlite_client_batc
 // until the batch runs again, or is cleared or freed.
 DQLITE_CLIENT_API const dqlite_client_stmt *dqlite_client_batch_row(dqlite_client_batch *batch, int index, int64_t row);
 
+// MARK: Optimistic transactions
+
+// Runs queries with dqlite_client_step(), and then adds statements to `writes`, which is empty at first. It cannot read
+// its own writes, so a query fails after the first one. The rules of dqlite_client_callback apply too.
+typedef int dqlite_client_optimistic_callback(dqlite_client *client, dqlite_client_batch *writes, void *context);
+
+// Runs `callback` on a snapshot, without the write lock. In one round trip, the leader then checks that each query
+// still has the same result, and commits the writes. The transaction is serializable. `writes` must be a batch of this
+// client, and has the results afterward. Returns the same values as dqlite_client_write(). The queries are also checked
+// if the callback returns an error, or writes nothing.
+//
+// The callback runs again with the write lock if a result has changed, if a query has failed or was reset before all
+// its rows had arrived, or if the queries and writes do not fit into one batch together. The first run does not use the
+// client's session, so a query of a TEMP table has that effect too. Inside dqlite_client_write(), it runs only once.
+//
+// DQLITE_CLIENT_CALL_TIMEOUT_MS applies separately to each query, to the batch, and to a run with the lock.
+DQLITE_CLIENT_API int dqlite_client_optimistic(
+    dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context);
+
 // MARK: Local reads and live queries
 
 // Makes this a client that only reads, on any member. It prefers the addresses that you passed to dqlite_client_open(),

@@ -48,9 +48,12 @@ class Link:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
 
-    def hold(self, text: bytes) -> None:
+    def hold(self, text: bytes, skips: int = 0) -> None:
         """Sets `holds`, also after an earlier `release`."""
-        self._released, self.skips, self.held, self.holds = threading.Event(), 0, 0, text
+        self._released = threading.Event()
+        self.skips = skips
+        self.held = 0
+        self.holds = text
 
     def release(self) -> None:
         self.holds = None

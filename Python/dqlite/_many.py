@@ -1,0 +1,77 @@
+"""Sends the items of executemany() as batches, with the same results and errors as one by one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING
+
+from . import _library
+from ._errors import Error
+from ._statement import Parameters, Statement, values_for
+from ._values import adapt
+
+if TYPE_CHECKING:
+    from ._connection import Connection
+
+# The bytes of a batch, which FEATURE_TRANSPARENT_BATCHES allows, and those that a statement needs beside its own.
+_MAXIMUM_SIZE, _OVERHEAD = 1 << 20, 4
+_SQLITE_INTERRUPT = 9
+
+_Values = tuple[object, ...]
+_Item = tuple[_Values, bytes]
+
+
+class ManyRuns:
+    """The runs of one statement. Each method yields the number of changed rows whenever some runs have succeeded."""
+
+    def __init__(self, connection: Connection, statement: Statement, run_alone: Callable[[_Values], int]) -> None:
+        self.connection = connection
+        self.statement = statement
+        self.run_alone = run_alone
+
+    def run(self, rows: Iterable[Parameters]) -> Iterator[int]:
+        """Reads ahead in `rows`, so pass only a list or a tuple."""
+        names, sql = self.statement.names, self.statement.sql
+        part: list[_Item] = []
+        size, can_batch = 0, False
+        for row in rows:
+            if not can_batch:
+                # The first run waits for the write lock, for which it must not get the time of a whole batch.
+                yield self.run_alone(values_for(names, row))
+                can_batch = self.connection._client.can_batch_rows()
+                continue
+            try:
+                values = values_for(names, row)
+                packed = _library.pack(sql, values, -1, adapt)
+            except Exception:
+                yield from self.send(part)
+                raise
+            if len(part) == _library.MAXIMUM_BATCH or size + len(packed) + _OVERHEAD > _MAXIMUM_SIZE:
+                yield from self.send(part)
+                part, size = [], 0
+            part.append((values, packed))
+            size += len(packed) + _OVERHEAD
+        yield from self.send(part)
+
+    def send(self, items: list[_Item]) -> Iterator[int]:
+        """A batch that fails is undone. Its items then run again in smaller parts, until the failing one is alone."""
+        connection, waiting = self.connection, [items]
+        while waiting:
+            part, changes = waiting.pop(), None
+            try:
+                if len(part) > 1 and not connection._is_interrupted:
+                    changes = connection._client.run_rows([packed for _, packed in part])
+            except Error as error:
+                index, error.failed_statement = error.failed_statement, None
+                is_undone = error.outcome == "not committed" and connection._has_open_transaction()
+                if not is_undone or error.sqlite_errorcode == _SQLITE_INTERRUPT:
+                    connection._note(error, may_commit=False)
+                    raise
+                index = len(part) // 2 if index is None else index
+                waiting += part[index + 1:], part[index:index + 1], part[:index]
+                continue
+            if changes is not None:
+                yield changes
+                continue
+            for values, _ in part:
+                yield self.run_alone(values)
