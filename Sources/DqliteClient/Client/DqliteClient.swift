@@ -319,9 +319,11 @@ public final class DqliteClient: DqliteQueryable {
         defer { withExtendedLifetime(session) {} }
         self.readers.writes.beginSession(in: self.configuration.database)
         defer { self.readers.writes.endSession(in: self.configuration.database) }
-        let result = await CallSemaphore.holding { try await body(session.connection) }
-        if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
-        return try await session.connection.close(after: result, file, line)
+        return try await ClosureExecutor.run {
+            let result = await CallSemaphore.holding { try await body(session.connection) }
+            if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
+            return try await session.connection.close(after: result, file, line)
+        }
     }
 
     // MARK: Deadlines and failures of the leader

@@ -189,8 +189,10 @@ public final class DqliteConnection: DqliteQueryable {
         let connection = try await Self.connect(
             to: address, database: database, configuration: configuration, eventLoopGroup: eventLoopGroup,
             logger: logger, file: file, line: line)
-        let result = await Result.of { try await body(connection) }
-        return try await connection.close(after: result, file, line)
+        return try await ClosureExecutor.run {
+            let result = await Result.of { try await body(connection) }
+            return try await connection.close(after: result, file, line)
+        }
     }
 
     /// Opens another session with the same node. The session has its own transactions, runs its statements

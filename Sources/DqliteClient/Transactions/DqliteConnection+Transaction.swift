@@ -50,6 +50,17 @@ extension DqliteConnection {
         _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, for start: Start?, _ file: String, _ line: Int,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
+        guard options.context.kind == .write else {
+            return try await self.beginRunAndEnd(mode, options, start, file, line, body)
+        }
+        // The lock also waits for this task between the grant and the closure, and before COMMIT or ROLLBACK.
+        return try await ClosureExecutor.run { try await self.beginRunAndEnd(mode, options, start, file, line, body) }
+    }
+
+    private func beginRunAndEnd<Value>(
+        _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, _ start: Start?, _ file: String, _ line: Int,
+        _ body: (DqliteTransaction) async throws -> Value
+    ) async throws -> Value {
         guard self.transactionSlot.reserve() else {
             throw DqliteError(
                 .transactionInProgress,
