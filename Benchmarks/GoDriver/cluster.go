@@ -23,6 +23,8 @@ type cluster struct {
 	isC, isPostgres bool
 	nodes           []*exec.Cmd
 	addresses       []string
+	// The time that a link in front of each node adds to a request.
+	roundTrip time.Duration
 	// The file with the standard error of all nodes.
 	log *os.File
 }
@@ -71,8 +73,12 @@ func (c *cluster) startNode(ctx context.Context, id, folder string) (string, err
 	if err != nil {
 		return "", err
 	}
+	advertised, err := behindLink(address, c.roundTrip)
+	if err != nil {
+		return "", err
+	}
 	directory := filepath.Join(folder, c.name+id)
-	arguments := []string{"node", "--id", id, "--address", address, "--data-dir", directory}
+	arguments := []string{"node", "--id", id, "--address", address, "--advertise", advertised, "--data-dir", directory}
 	if c.isC {
 		arguments = []string{id, address, directory}
 	}
@@ -89,7 +95,7 @@ func (c *cluster) startNode(ctx context.Context, id, folder string) (string, err
 	if _, err := bufio.NewReader(output).ReadString('\n'); err != nil {
 		return "", fmt.Errorf("node %s did not start: %w", id, err)
 	}
-	return address, nil
+	return advertised, nil
 }
 
 func (c *cluster) stop() {

@@ -29,8 +29,8 @@ var (
 	quick   = flag.Bool("quick", false, "run one short round, to check that the benchmark works")
 
 	tenantCount  = flag.Int("tenants", 0, "measure a cluster that grows to this number of databases, at least 2000")
-	cProgram     = flag.String("payments", "", "the program of Benchmarks/CClient/payments.c, for --postgres")
-	python       = flag.String("python", "", "an interpreter for Benchmarks/Python/selects.py, for --postgres")
+	cProgram     = flag.String("orders", "", "the program of Benchmarks/CClient/orders.c, for --postgres")
+	python       = flag.String("python", "", "an interpreter for Benchmarks/Python/remote.py, for --postgres")
 	usesPostgres = flag.Bool("postgres", false, "compare with PostgreSQL in: "+strings.Join(versusNames, ", "))
 )
 

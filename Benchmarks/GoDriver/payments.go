@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"database/sql"
 	"encoding/hex"
@@ -11,8 +10,7 @@ import (
 
 // The workloads that run on PostgreSQL too. Both databases number the parameters in the order of their first use.
 var (
-	payments = workload{setUp: nothing, sql: "SELECT abalance FROM pgbench_accounts WHERE aid = $1", run: (*session).pay}
-	entries  = workload{setUp: nothing, sql: "INSERT INTO entry (account, amount, note) VALUES ($1, $2, $3)",
+	entries = workload{setUp: nothing, sql: "INSERT INTO entry (account, amount, note) VALUES ($1, $2, $3)",
 		run: func(s *session) error { return s.insert(s.statement) }}
 	events = workload{setUp: nothing, sql: "INSERT INTO event VALUES ($1, $2, $3, $4, $5)", run: (*session).insertEvent}
 )
@@ -75,41 +73,6 @@ func (s *session) insertEvent() error {
 		key = hex.EncodeToString(key.([]byte))
 	}
 	_, err := s.statement.Exec(key, s.random.Intn(100_003), s.random.Intn(20), time.Now().UnixMicro(), note)
-	return err
-}
-
-// execute runs a statement, which it prepares once. In a sql.Tx, database/sql would prepare it each time.
-func (s *session) execute(text string, values ...any) (err error) {
-	if s.prepared[text] == nil {
-		if s.prepared[text], err = s.connection.PrepareContext(context.Background(), text); err != nil {
-			return err
-		}
-	}
-	_, err = s.prepared[text].Exec(values...)
-	return err
-}
-
-func (s *session) pay() (err error) {
-	account, teller, branch := s.random.Intn(1_000_000)+1, s.random.Intn(100)+1, s.random.Intn(10)+1
-	delta, balance := s.random.Intn(10_001)-5000, 0
-	step := func(text string, values ...any) {
-		if err == nil {
-			err = s.execute(text, values...)
-		}
-	}
-	step("BEGIN")
-	step("UPDATE pgbench_accounts SET abalance = abalance + $1 WHERE aid = $2", delta, account)
-	if err == nil {
-		err = s.statement.QueryRow(account).Scan(&balance)
-	}
-	step("UPDATE pgbench_tellers SET tbalance = tbalance + $1 WHERE tid = $2", delta, teller)
-	step("UPDATE pgbench_branches SET bbalance = bbalance + $1 WHERE bid = $2", delta, branch)
-	step("INSERT INTO pgbench_history (tid, bid, aid, delta, mtime) VALUES ($1, $2, $3, $4, CURRENT_TIMESTAMP)",
-		teller, branch, account, delta)
-	step("COMMIT")
-	if err != nil {
-		s.execute("ROLLBACK")
-	}
 	return err
 }
 

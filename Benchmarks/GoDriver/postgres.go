@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -115,14 +116,19 @@ func (p *postgres) run(ctx context.Context, program string, arguments ...string)
 	return command.Output()
 }
 
-// pgbench runs its own transaction with prepared statements, for whole seconds, and returns the rate.
-func (p *postgres) pgbench(ctx context.Context, clients int, length time.Duration) (float64, error) {
+// pgbench runs a script with prepared statements, for whole seconds. Without a script, it runs its own transaction.
+func (p *postgres) pgbench(ctx context.Context, script string, clients int, length time.Duration) (tally, error) {
 	whole := strconv.Itoa(int((length + time.Second - 1) / time.Second))
-	options := append(p.options, "-n", "-M", "prepared", "-c", strconv.Itoa(clients), "-T", whole, "postgres")
-	output, err := p.run(ctx, "pgbench", options...)
-	rate := regexp.MustCompile(`tps = ([\d.]+)`).FindSubmatch(output)
-	if err != nil || rate == nil {
-		return 0, fmt.Errorf("pgbench has failed: %v", err)
+	options := append(p.options, "-n", "-M", "prepared", "-c", strconv.Itoa(clients), "-T", whole)
+	if script != "" {
+		options = append(options, "-f", "-")
 	}
-	return strconv.ParseFloat(string(rate[1]), 64)
+	command := exec.CommandContext(ctx, filepath.Join(p.programs, "pgbench"), append(options, "postgres")...)
+	command.Stdin, command.Stderr = strings.NewReader(script), p.log
+	output, err := command.Output()
+	found := regexp.MustCompile(`(?s)actually processed: (\d+).*tps = ([\d.]+)`).FindStringSubmatch(string(output))
+	if err != nil || found == nil {
+		return tally{}, fmt.Errorf("pgbench has failed: %v", err)
+	}
+	return parseTally(found[1] + " " + found[2])
 }

@@ -5,9 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -22,15 +20,26 @@ type versus struct {
 	theirs postgres
 	folder string
 	length time.Duration
-	err    error
+	// The time that the links add to each request, on both sides.
+	roundTrip time.Duration
+	err       error
 }
 
-var versusNames = []string{
-	"closures", "batches", "c", "python", "go", "inserts", "uuids", "selects", "tables", "distant", "mixed",
-}
+var (
+	nearbyNames  = []string{"closures", "batches", "uuids", "selects", "tables"}
+	distantNames = []string{"distant", "mixed"}
+	remoteNames  = []string{"c", "python", "go", "inserts"}
+	versusNames  = append(append(nearbyNames, distantNames...), remoteNames...)
+)
 
-func isSelected(name string) bool {
-	return *only == "" || strings.Contains(","+*only+",", ","+name+",")
+// isSelected reports whether any of the workloads is to run.
+func isSelected(names ...string) bool {
+	for _, name := range names {
+		if isListed(name, *only) {
+			return true
+		}
+	}
+	return false
 }
 
 func compareWithPostgres(ctx context.Context, copy, folder string) error {
@@ -41,15 +50,24 @@ func compareWithPostgres(ctx context.Context, copy, folder string) error {
 	}
 	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
 	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
-	if *only != "distant" && *only != "mixed" {
-		if err := withBoth(ctx, copy, folder, 0, (*versus).nearby); err != nil {
-			return err
+	parts := []struct {
+		names     []string
+		roundTrip time.Duration
+		body      func(*versus)
+	}{
+		{nearbyNames, 0, withCopies(copy, (*versus).nearby)},
+		{distantNames, time.Millisecond, withCopies(copy, (*versus).distant)},
+		{remoteNames, 200 * time.Microsecond, (*versus).remote},
+		{remoteNames, time.Millisecond, (*versus).remote},
+	}
+	for _, part := range parts {
+		if isSelected(part.names...) {
+			if err := withPostgres(ctx, folder, part.roundTrip, part.body); err != nil {
+				return err
+			}
 		}
 	}
-	if !isSelected("distant") && !isSelected("mixed") {
-		return nil
-	}
-	return withBoth(ctx, copy, folder, time.Millisecond, (*versus).distant)
+	return nil
 }
 
 func (v *versus) distant() {
@@ -65,29 +83,37 @@ func (v *versus) distant() {
 	}
 }
 
-func withBoth(ctx context.Context, copy, parent string, roundTrip time.Duration, body func(*versus)) error {
+// withPostgres starts PostgreSQL, runs a body that starts our nodes, and stops both.
+func withPostgres(ctx context.Context, parent string, roundTrip time.Duration, body func(*versus)) error {
 	folder := filepath.Join(parent, roundTrip.String())
-	v := &versus{ctx: ctx, folder: folder, length: time.Duration(*seconds * 1e9)}
+	v := &versus{ctx: ctx, folder: folder, length: time.Duration(*seconds * 1e9), roundTrip: roundTrip}
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		return err
 	}
 	defer os.RemoveAll(folder)
 	defer v.ours.stop()
 	defer v.theirs.stop()
-	v.do(func() error { return v.ours.start(ctx, copy, folder, roundTrip) })
 	v.do(func() error { return v.theirs.start(ctx, folder, roundTrip) })
-	v.do(func() error {
-		_, err := v.theirs.run(ctx, "pgbench", append(v.theirs.options, "-i", "-s", "10", "postgres")...)
-		return err
-	})
-	v.execute(v.ours.cluster, paymentTables)
 	body(v)
-	v.use(v.ours.cluster, checkBalances)
-	v.use(v.theirs.cluster, checkBalances)
 	if v.err != nil {
 		return v.ours.explain(v.theirs.explain(v.err))
 	}
 	return nil
+}
+
+// withCopies gives a body three instances, and the tables of pgbench on both sides.
+func withCopies(copy string, body func(*versus)) func(*versus) {
+	return func(v *versus) {
+		v.do(func() error { return v.ours.start(v.ctx, copy, v.folder, v.roundTrip) })
+		v.do(func() error {
+			_, err := v.theirs.run(v.ctx, "pgbench", append(v.theirs.options, "-i", "-s", "10", "postgres")...)
+			return err
+		})
+		v.execute(v.ours.cluster, paymentTables)
+		body(v)
+		v.use(v.ours.cluster, checkBalances)
+		v.use(v.theirs.cluster, checkBalances)
+	}
 }
 
 func (v *versus) nearby() {
@@ -99,26 +125,10 @@ func (v *versus) nearby() {
 	if isSelected("batches") {
 		v.inSwift("Batch from a follower / pgbench", "batch", 0)
 	}
-	if isSelected("c") {
-		v.inC()
-	}
-	if isSelected("python") {
-		v.inPython()
-	}
 	if isSelected("tables") {
 		v.compareSchemas()
 	}
 	v.do(func() error { return v.ours.makeLeader(v.ctx, 0) })
-	if isSelected("go") {
-		v.inGo("pgbench's transaction in Go, with early responses / PostgreSQL", payments, 16)
-	}
-	if isSelected("inserts") {
-		v.execute(v.ours.cluster, entryTable("INTEGER"))
-		v.execute(v.theirs.cluster, entryTable("BIGSERIAL"))
-		for _, count := range []int{1, 16, 64} {
-			v.inGo("Single inserts in Go / PostgreSQL", entries, count)
-		}
-	}
 	if isSelected("selects") {
 		selects, _ := selectWorkloads("selects")
 		v.use(v.ours.cluster, fillItems)
@@ -150,55 +160,18 @@ func (v *versus) compareSchemas() {
 
 func (v *versus) inSwift(title, work string, leader int) {
 	v.do(func() error { return v.ours.makeLeader(v.ctx, leader) })
-	v.compare(title, 16, v.swiftSide(work, 16), func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
+	v.compare(title, 16, v.swiftSide(work, 16), v.pgbenchSide(16))
 }
 
-// inC uses a cluster of its own, whose nodes have the default settings.
-func (v *versus) inC() {
-	nodes := &cluster{name: "defaults", program: os.Args[1]}
-	defer nodes.stop()
-	v.do(func() error { return nodes.start(v.ctx, v.folder) })
-	v.execute(*nodes, paymentTables)
-	arguments := []string{strings.Join(nodes.addresses, ","), nodes.source, "16", fmt.Sprint(v.length.Seconds())}
-	v.compare("`dqlite_client_write` in C / pgbench", 16, v.programSide(nodes, *cProgram, arguments...),
-		func() (float64, error) { return v.theirs.pgbench(v.ctx, 16, v.length) })
-	v.use(*nodes, checkBalances)
-}
-
-func (v *versus) inPython() {
-	nodes := &cluster{name: "python", program: os.Args[1]}
-	defer nodes.stop()
-	v.do(func() error { return nodes.start(v.ctx, v.folder) })
-	v.use(*nodes, fillItems)
-	v.execute(v.theirs.cluster, []string{
-		"CREATE TABLE item (id BIGINT PRIMARY KEY, name TEXT NOT NULL, price DOUBLE PRECISION)",
-		fmt.Sprintf("INSERT INTO item SELECT i, 'item ' || i, i / 4.0 FROM generate_series(1, %d) i", items),
-		"VACUUM ANALYZE item",
-	})
-	selects := func(c *cluster, driver string, source ...string) side {
-		arguments := []string{"Benchmarks/Python/selects.py", driver, fmt.Sprint(v.length.Seconds()), fmt.Sprint(items)}
-		return v.programSide(c, *python, append(arguments, source...)...)
-	}
-	v.compare("Selects by key in Python / psycopg", 1,
-		selects(nodes, "dqlite", strings.Join(nodes.addresses, ","), nodes.source),
-		selects(&v.theirs.cluster, "postgres", v.theirs.source))
-}
-
-// programSide runs a program that prints its rate.
-func (v *versus) programSide(nodes *cluster, program string, arguments ...string) side {
+func (v *versus) pgbenchSide(count int) side {
 	return func() (float64, error) {
-		command := exec.CommandContext(v.ctx, program, arguments...)
-		command.Stderr = os.Stderr
-		output, err := command.Output()
-		if err != nil {
-			return 0, nodes.explain(err)
-		}
-		return strconv.ParseFloat(strings.TrimSpace(string(output)), 64)
+		result, err := v.theirs.pgbench(v.ctx, "", count, v.length)
+		return result.rate, err
 	}
 }
 
 func (v *versus) onAll(title, work string) {
-	v.compare(title, 15, v.allSide(work), func() (float64, error) { return v.theirs.pgbench(v.ctx, 15, v.length) })
+	v.compare(title, 15, v.allSide(work), v.pgbenchSide(15))
 }
 
 func (v *versus) allSide(work string) side {
