@@ -9,7 +9,7 @@ import ServiceLifecycle
 ///
 ///     embedded-benchmark [quick] [--grdb PROGRAM]
 ///     embedded-benchmark [quick] rows
-///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [feed] [jobs] [overload]
+///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [feed] [jobs] [overload] [busy]
 ///
 /// With `rows`, it only reads 100 rows, in process and in plain SQLite. With `live`, it runs the named parts of
 /// ``LiveBenchmark``, or all of them.

@@ -24,6 +24,8 @@ struct LiveBenchmark {
         case jobs
         /// More transactions than the copies can run.
         case overload
+        /// Closures beside other tasks that occupy Swift's threads.
+        case busy
     }
 
     private typealias Instant = ContinuousClock.Instant
@@ -62,6 +64,7 @@ struct LiveBenchmark {
             case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(rounds)
             case .jobs: try await JobBenchmark(leader: leader).run(rounds)
             case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
+            case .busy: try await BusyBenchmark(leader: leader, follower: benchmark.followers[0], rounds: rounds).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }
         }
