@@ -8,7 +8,7 @@ struct dqlc_optimistic {
     dqlite_client_batch *writes;
     dqlite_client_optimistic_callback *callback;
     void *context;
-    // What the last run of the callback has returned, and the error that describes it.
+    // The result of the callback's last run, and the error that describes it.
     int value;
     struct dqlc_error error;
     // Whether that run records its queries, and whether it has seen more than these.

@@ -7,7 +7,7 @@ static dqlite_client *other;
 
 struct sale {
     dqlite_client_stmt *query, *update;
-    // What happens in the first run, after its query: SQL of another client, or "cut".
+    // The event after the query of the first run: SQL of another client, "cut", or "lose" for a lost response.
     const char *meanwhile;
     // The number of runs, and of those that have had the write lock.
     int runs, locked_runs;
@@ -60,7 +60,7 @@ static void only_a_changed_result_needs_the_lock(dqlite_client *client) {
     expect(client, query, (struct sale){.meanwhile = "UPDATE item SET stock = 3"}, 5, DQLITE_CLIENT_OK, 1, 2);
     expect(client, query, (struct sale){.meanwhile = "lose"}, 5, DQLITE_CLIENT_OK, 0, 4);
     // The leader has not seen the end of this result.
-    expect(client, NUMBERS "SELECT stock FROM n, item", (struct sale){0}, 5, DQLITE_CLIENT_OK, 1, 4);
+    expect(client, NUMBERS "SELECT (SELECT stock FROM item) FROM n", (struct sale){0}, 5, DQLITE_CLIENT_OK, 1, 4);
 }
 
 static void own_error_needs_confirmed_reads(dqlite_client *client) {

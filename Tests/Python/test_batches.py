@@ -89,7 +89,7 @@ class Optimistic(NodeTest):
 
     def test_only_a_changed_result_needs_the_lock(self):
         connection = self.connect()
-        for sql, runs, count in [("CREATE TABLE u (x)", ["free"], 0), ("INSERT INTO t VALUES (9)", ["free", "locked"], 2)]:
+        for sql, runs, count in ("CREATE TABLE u (x)", ["free"], 0), ("INSERT INTO t SELECT 9", ["free", "locked"], 2):
             self.runs = []
             index, results = connection.optimistic(
                 lambda *both, sql=sql: self.count_up(*both, lambda: self.other.execute(sql)))
