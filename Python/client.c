@@ -276,6 +276,17 @@ static PyObject *scan(PyObject *Py_UNUSED(module), PyObject *arguments) {
     return Py_BuildValue("Os", dqlc_sql_scan(sql).only_reads ? Py_True : Py_False, dqlc_sql_skip_statement(sql));
 }
 
+static PyObject *first_token(PyObject *Py_UNUSED(module), PyObject *text) {
+    Py_ssize_t length;
+    const char *sql = PyUnicode_AsUTF8AndSize(text, &length);
+    if (!sql) return NULL;
+    size_t size;
+    const char *token = dqlc_sql_first_token(sql, &size);
+    // The tokenizer stops at a NUL, but the rest must not vanish silently.
+    if (size == 0 && token < sql + length) size = 1;
+    return PyUnicode_DecodeUTF8(token, (Py_ssize_t)size, NULL);
+}
+
 static PyMethodDef client_methods[] = {
     {"set_timeout", (PyCFunction)client_set_timeout, METH_VARARGS, NULL},
     {"set_tls", (PyCFunction)client_set_tls, METH_VARARGS, NULL},
@@ -302,6 +313,7 @@ static PyType_Spec client_spec = {"dqlite._library.Client", sizeof(Client), 0, P
 
 static PyMethodDef functions[] = {
     {"scan", scan, METH_VARARGS, NULL},
+    {"first_token", first_token, METH_O, NULL},
     {"find_parameters", find_parameters, METH_VARARGS, NULL},
     {"pack", pack_statement, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
@@ -309,15 +321,21 @@ static PyMethodDef functions[] = {
 static PyModuleDef definition = {
     PyModuleDef_HEAD_INIT, .m_name = "dqlite._library", .m_size = -1, .m_methods = functions};
 
+static bool add_constants(PyObject *module) {
+#define ADD(name) (PyModule_AddIntConstant(module, #name, DQLITE_CLIENT_##name) == 0)
+    return ADD(ERROR) && ADD(MISUSE) && ADD(TOO_BIG) && ADD(SESSION_LOST) && ADD(NOT_COMMITTED) && ADD(COMMITTED) &&
+           ADD(OUTCOME_UNKNOWN) && ADD(TRANSACTION_OPEN) && ADD(TRANSACTION_LOST) && ADD(ANY_CHANGES) &&
+           ADD(UNEXPECTED_CHANGES) && PyModule_AddIntConstant(module, "MAXIMUM_BATCH", DQLC_MAXIMUM_BATCH) == 0;
+#undef ADD
+}
+
 PyMODINIT_FUNC PyInit__library(void) {
     PyObject *module = PyModule_Create(&definition);
     PyObject *client_type = module ? PyType_FromSpec(&client_spec) : NULL;
     statement_type = client_type ? PyType_FromSpec(&statement_spec) : NULL;
     if (!statement_type || PyModule_AddObjectRef(module, "Client", client_type) != 0 ||
         PyModule_AddObjectRef(module, "Statement", statement_type) != 0 ||
-        PyModule_AddStringConstant(module, "version", dqlite_client_version()) != 0 ||
-        PyModule_AddIntConstant(module, "MAXIMUM_BATCH", DQLC_MAXIMUM_BATCH) != 0 ||
-        PyModule_AddIntConstant(module, "UNEXPECTED_CHANGES", DQLITE_CLIENT_UNEXPECTED_CHANGES) != 0) {
+        PyModule_AddStringConstant(module, "version", dqlite_client_version()) != 0 || !add_constants(module)) {
         Py_CLEAR(module);
     }
     Py_XDECREF(client_type);

@@ -33,7 +33,8 @@ class Batch:
         if required_changes is not None and required_changes < 0:
             raise ValueError(f"required_changes is {required_changes}, but must not be negative")
         values = values_for(_parameter_names(sql), parameters)
-        self._statements.append(_library.pack(sql, values, -1 if required_changes is None else required_changes, adapt))
+        changes = _library.ANY_CHANGES if required_changes is None else required_changes
+        self._statements.append(_library.pack(sql, values, changes, adapt))
         return len(self._statements) - 1
 
     def __len__(self) -> int:

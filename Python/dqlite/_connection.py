@@ -21,8 +21,6 @@ Path = str | os.PathLike[str]
 LEGACY_TRANSACTION_CONTROL: Final = -1
 _DEFAULT_TIMEOUT = 5.0
 _LONGEST_MS = 2**31 - 1
-# The states of a transaction in dqlite-client.h.
-_OPEN, _LOST = 1, 2
 # SQLite rejects or ignores these in a transaction. That includes PRAGMA foreign_keys.
 _NEVER_BEGIN = frozenset(["BEGIN", "PRAGMA", "VACUUM"])
 
@@ -381,10 +379,10 @@ class Connection:
                 self.rollback()
 
     def _has_open_transaction(self) -> bool:
-        return not self._is_closed and self._client.transaction_state() == _OPEN
+        return not self._is_closed and self._client.transaction_state() == _library.TRANSACTION_OPEN
 
     def _has_lost_transaction(self) -> bool:
-        return self._client.transaction_state() == _LOST
+        return self._client.transaction_state() == _library.TRANSACTION_LOST
 
     def _after_fork(self) -> None:
         if self._lock.acquire(blocking=False):

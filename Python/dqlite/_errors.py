@@ -93,10 +93,12 @@ class NotSupportedError(DatabaseError, sqlite3.NotSupportedError):
     """DB-API requires this class. Nothing raises it."""
 
 
-# The codes of dqlite-client.h.
-_ERROR = 1
-_CLASSES: dict[int, type[Error]] = {2: ProgrammingError, 4: DataError, 12: SessionLostError}
-_OUTCOMES: dict[int, Outcome] = {1: "not committed", 2: "committed", 3: "unknown"}
+_CLASSES: dict[int, type[Error]] = {
+    _library.MISUSE: ProgrammingError, _library.TOO_BIG: DataError, _library.SESSION_LOST: SessionLostError,
+}
+_OUTCOMES: dict[int, Outcome] = {
+    _library.NOT_COMMITTED: "not committed", _library.COMMITTED: "committed", _library.OUTCOME_UNKNOWN: "unknown",
+}
 _SQLITE_NAMES = """OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND FULL
     CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS AUTH FORMAT RANGE NOTADB""".split()
 # The primary result codes of SQLite for which sqlite3 does not raise OperationalError.
@@ -119,11 +121,11 @@ _TERMS = {
 
 
 def make_error(
-    code: int, message: bytes, sqlite_code: int = 0, outcome: int = 1, is_temporary: int = 0, is_overload: int = 0,
-    position: int = 0,
+    code: int, message: bytes, sqlite_code: int = 0, outcome: int = _library.NOT_COMMITTED, is_temporary: int = 0,
+    is_overload: int = 0, position: int = 0,
 ) -> Error:
     """Returns the exception for an error of the C library."""
-    kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _ERROR else _CLASSES.get(code)
+    kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _library.ERROR else _CLASSES.get(code)
     if sqlite_code == _library.UNEXPECTED_CHANGES:
         kind = UnexpectedChangesError
     text = re.sub("|".join(map(re.escape, _TERMS)), lambda term: _TERMS[term[0]], message.decode(errors="replace"))

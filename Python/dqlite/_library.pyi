@@ -4,6 +4,17 @@ from typing import Any, Literal, TypeAlias
 
 version: str
 MAXIMUM_BATCH: int
+# The constants of the header, without their prefix.
+ERROR: int
+MISUSE: int
+TOO_BIG: int
+SESSION_LOST: int
+NOT_COMMITTED: int
+COMMITTED: int
+OUTCOME_UNKNOWN: int
+TRANSACTION_OPEN: int
+TRANSACTION_LOST: int
+ANY_CHANGES: int
 UNEXPECTED_CHANGES: int
 
 # Some rows, whether more may follow, the number of changed rows, and the last rowid.
@@ -12,11 +23,14 @@ _Description: TypeAlias = tuple[tuple[str, None, None, None, None, None, None], 
 # The rows of a statement in a batch, their description, the number of changed rows, and the last rowid.
 BatchResult: TypeAlias = tuple[list[tuple[Any, ...]], _Description, int, int]
 
+def first_token(sql: str, /) -> str:
+    """Returns "" if there is no statement."""
+
 def find_parameters(sql: str, /) -> tuple[str | None, ...]:
     """Returns the name of each parameter, without asking a node."""
 
 def pack(sql: str, values: tuple[object, ...], changes: int, adapt: Callable[[int, object], str | bytes], /) -> bytes:
-    """Returns a statement for a batch. Unless `changes` is -1, it must change so many rows."""
+    """Returns a statement for a batch. It must change so many rows, or ANY_CHANGES."""
 
 def scan(sql: str, /) -> tuple[bool, str]:
     """Returns whether the SQL is one query that only reads, and the text after its first statement."""

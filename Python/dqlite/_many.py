@@ -42,7 +42,7 @@ class ManyRuns:
                 continue
             try:
                 values = values_for(names, row)
-                packed = _library.pack(sql, values, -1, adapt)
+                packed = _library.pack(sql, values, _library.ANY_CHANGES, adapt)
             except Exception:
                 yield from self.send(part)
                 raise

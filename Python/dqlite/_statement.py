@@ -11,7 +11,6 @@ from ._values import adapters
 # As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
 _BLANKS = r"(?:[ \t\n\f\r\ufeff;]|--[^\n]*|/\*.*?(?:\*/|\Z))*+"
-_FIRST_WORD = re.compile(_BLANKS + r"(\w+|.?)", re.DOTALL)
 _NAME = r"""(?:"[^"]*")+|(?:'[^']*')+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+"""
 _DROP_TABLE = re.compile(
     rf"{_BLANKS}DROP{_BLANKS}TABLE{_BLANKS}(?:IF{_BLANKS}EXISTS\b{_BLANKS})?"
@@ -28,8 +27,7 @@ Parameters = _Indexable | Mapping[str, object]
 
 def first_word(sql: str) -> str:
     """Returns the first word in uppercase, or "" if there is no statement."""
-    match = _FIRST_WORD.match(sql)
-    return match[1].upper() if match else ""
+    return _library.first_token(sql).upper()
 
 
 def only_reads(sql: str) -> bool:

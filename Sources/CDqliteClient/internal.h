@@ -227,6 +227,8 @@ struct dqlc_sql_traits {
     bool has_parameters;
 };
 
+// Returns the first token of the first statement, and stores its size, which is 0 if there is no statement.
+const char *dqlc_sql_first_token(const char *sql, size_t *size);
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);

@@ -71,6 +71,12 @@ static const char *first_token(const char *sql) {
     return sql;
 }
 
+const char *dqlc_sql_first_token(const char *sql, size_t *size) {
+    const char *token = first_token(sql);
+    *size = *token ? (size_t)(skip_token(token) - token) : 0;
+    return token;
+}
+
 static bool is_trigger(const char *token) {
     if (is_word(token, "explain")) token = next_token(token);
     if (is_word(token, "query")) token = next_token(next_token(token));

@@ -113,7 +113,8 @@ class LikeSQLite3(NodeTest):
             "'SELECT :b, @a, $c, :b', {'a': 1, 'b': 2, 'c': 3, 'd': 4}",
             "'SELECT :a', {'b': 1}", "'SELECT ?', {'a': 1}",
             "'SELECT ?2, ?1', 'ab'", "'SELECT ?', {1}", "'SELECT ?', 1", "'SELECT ?', ()", "'SELECT 1', [1]",
-            "'SELECT ?', range(1)", "b'SELECT 1'", "None", r"'SELECT 1\0'", "\"SELECT CAST(x'ff' AS TEXT)\"",
+            "'SELECT ?', range(1)", "b'SELECT 1'", "None", r"'SELECT 1\0'", r"' \0SELECT 1'",
+            "\"SELECT CAST(x'ff' AS TEXT)\"",
         ])
 
     def test_adapters(self):

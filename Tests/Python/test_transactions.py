@@ -1,10 +1,11 @@
 """Outcomes, write() and read(), and sessions. A cut link has the effects of a failover."""
 
 import contextlib
+import re
 import sqlite3
 
 import dqlite
-from support import ENDLESS, NodeTest
+from support import ENDLESS, ROOT, NodeTest
 
 INSERT = "INSERT INTO t VALUES (?)"
 MANY = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, zeroblob(1000) FROM n"
@@ -98,6 +99,11 @@ class Outcomes(NodeTest):
         self.assertEqual(self.stored(), [1, 2])
         self.assertRaises(ValueError, setattr, connection, "timeout", 1)
         self.assertRaises(ValueError, setattr, holder, "timeout", 0)
+
+    def test_the_library_still_uses_the_terms_that_the_package_translates(self):
+        sources = "".join(path.read_text() for path in (ROOT / "Sources/CDqliteClient").glob("*.[ch]"))
+        texts = "\n".join(re.findall(r'"(?:[^"\\\n]|\\.)*"', re.sub(r'"\s+"', "", sources)))
+        self.assertEqual([term for term in dqlite._errors._TERMS if term not in texts], [])
 
     def test_bad_arguments(self):
         for arguments in ("", "shop"), ([], "shop"), ("127.0.0.1", "shop"), (self.link.address, ""):
