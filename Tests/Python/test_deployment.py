@@ -39,7 +39,7 @@ class Deployment(unittest.TestCase):
         with local_nodes(PROGRAM) as (node,):
             node.start()
             for page in "README.md", "docs/python.md":
-                blocks = re.findall(r"^```python\n(.*?)^```$", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+                blocks = re.findall(r"^```python\n(?!# test_)(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
                 code = re.sub(r"127\.0\.0\.1:900\d", node.address, "".join(blocks))
                 expected = re.findall(r"print\(.*  # (.*)", code)
                 self.assertTrue(expected, page)
