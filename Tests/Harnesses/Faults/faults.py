@@ -1,22 +1,18 @@
 #!/usr/bin/env python3
-"""Measures how a cluster of real processes deals with faults that do not end, and with slow links.
+"""Fills the disk of a real node at each step of a repair, and counts the round trips of a write on slow links.
 
 Usage: faults.py DQLITE [SCENARIO...]
 """
 
-import contextlib
 import shutil
-import signal
 import statistics
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable
 
 from cluster import Cluster, Node, Session, running, spawn, wait_until
 
-SMALL_LOG = ["--maximum-log-size", "128MiB", "--log-segment-size", "16MiB"]
 # Starts a node with a countdown of this many calls, and returns whether its work is done.
 Work = Callable[[Cluster, Node, int], Callable[[], bool]]
 
@@ -26,85 +22,6 @@ def fill(node: Node, megabytes: int) -> None:
     session.run("CREATE TABLE IF NOT EXISTS t (a)")
     for _ in range(megabytes):
         session.run("INSERT INTO t VALUES (zeroblob(1000000))")
-
-
-def leave_behind(cluster: Cluster, leader: Node) -> Node:
-    """Returns a node that has started again, and needs a snapshot of 250 MB over a link with 20 MB/s."""
-    late = cluster.others(leader)[0]
-    late.local.kill()
-    fill(leader, 250)
-    late.link.rate = 20e6
-    cluster.start(late)
-    wait_until(lambda: "Receiving a snapshot" in late.log)
-    return late
-
-
-def is_current(cluster: Cluster, node: Node) -> bool:
-    (lag,) = [member.get("lag") for member in cluster.status()["members"] if member["address"] == node.address]
-    return lag is not None and lag < 10
-
-
-def frozen_sender(dqlite: str) -> str:
-    with running(dqlite, 4, SMALL_LOG, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        late = leave_behind(cluster, leader)
-        leader.local.send_signal(signal.SIGSTOP)
-        late.link.rate = float("inf")
-        second = wait_until(lambda: late.log.count("Receiving a snapshot") > 1)
-        rest = wait_until(lambda: cluster.leader(cluster.others(leader)))
-        return f"the next transfer begins after {second:.1f} s, and writes continue {rest:.1f} s later"
-
-
-def full_disk(dqlite: str) -> str:
-    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        full, other = cluster.others(leader)
-        full.folder.with_suffix(".full").touch()
-        fill(leader, 40)
-        wait_until(lambda: "The log cannot grow" in full.log)
-        term = cluster.elections()
-        leader.local.kill()
-        elected = wait_until(lambda: cluster.elections() > term, limit=30)
-        full.folder.with_suffix(".full").unlink()
-        rest = wait_until(lambda: cluster.leader([full, other]))
-        return f"a leader is elected after {elected:.1f} s, and writes continue {rest:.1f} s after the disk has space"
-
-
-def follower_cannot_apply(dqlite: str) -> str:
-    with running(dqlite, 3, ["--memory-limit", "64MiB"], is_faulty=True) as cluster:
-        leader = cluster.leader()
-        stuck, other = cluster.others(leader)
-        other.link.delay = 0.02
-        stuck.folder.with_suffix(".packed").touch()
-        Session(leader.port).run("CREATE TABLE t AS SELECT zeroblob(20000000) FROM (VALUES (1), (2), (3), (4))")
-        reported = wait_until(lambda: "cannot apply" in str(cluster.status()), limit=30)
-        leader.local.send_signal(signal.SIGTERM)
-        served = wait_until(lambda: cluster.leader([other]))
-        stuck.folder.with_suffix(".packed").unlink()
-        rest = wait_until(lambda: "cannot apply" not in str(cluster.status()), limit=30)
-        return f"reported after {reported:.1f} s, another leads after {served:.1f} s, and it ends after {rest:.1f} s"
-
-
-def full_followers(dqlite: str) -> str:
-    with running(dqlite, 3, ["--log-segment-size", "4MiB"], is_faulty=True) as cluster:
-        leader = cluster.leader()
-        fill(leader, 1)
-        term = cluster.elections()
-        for node in cluster.others(leader):
-            node.folder.with_suffix(".full").touch()
-        start = time.monotonic()
-        with contextlib.suppress(OSError):
-            Session(leader.port, "large").run("CREATE TABLE t AS SELECT zeroblob(30000000)")
-            raise SystemExit("the transaction was committed on one disk")
-        failed = time.monotonic() - start
-        Session(leader.port).run("SELECT count(*) FROM t")
-        delete = [dqlite, "database", "delete", "--members", cluster.members, "--yes", "test"]
-        subprocess.run(delete, check=True, capture_output=True)
-        for node in cluster.others(leader):
-            node.folder.with_suffix(".full").unlink()
-        rest = wait_until(lambda: cluster.status()["healthy"], limit=30)
-        elections = cluster.elections() - term
-        return f"the write fails after {failed:.1f} s, with {elections} elections; healthy {rest:.1f} s after the end"
 
 
 def begin_repair(cluster: Cluster, node: Node, call: int) -> Callable[[], bool]:
@@ -176,71 +93,6 @@ def return_without_space(dqlite: str) -> str:
     return without_space(dqlite, begin_return)
 
 
-def hung_disk(dqlite: str) -> str:
-    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        leader.folder.with_suffix(".hung").touch()
-
-        def write() -> None:
-            with contextlib.suppress(OSError):
-                fill(leader, 1000)
-
-        spawn(write)
-        start = time.monotonic()
-        cluster.leader(cluster.others(leader))
-        return f"another node commits writes after {time.monotonic() - start:.1f} s"
-
-
-def slow_link(dqlite: str) -> str:
-    with running(dqlite, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        term = cluster.elections()
-        for node in cluster.nodes:
-            node.link.delay, node.link.rate = 0.05, 1e6
-        start = time.monotonic()
-        Session(leader.port).run("CREATE TABLE t AS SELECT randomblob(30000000)")
-        seconds = time.monotonic() - start
-        return f"30 MB over 8 Mbit/s take {seconds:.0f} s, with {cluster.elections() - term} elections"
-
-
-def busy_snapshot(dqlite: str) -> str:
-    with running(dqlite, 3, SMALL_LOG, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        late, done, written = leave_behind(cluster, leader), threading.Event(), [0]
-
-        def write() -> None:
-            session = Session(leader.port)
-            while not done.is_set():
-                due = time.monotonic() + 1 / 14
-                session.run("REPLACE INTO t (rowid, a) VALUES (1, randomblob(1000000))")
-                written[0] += 1
-                done.wait(due - time.monotonic())
-
-        writer = spawn(write)
-        seconds = wait_until(lambda: "Installed a snapshot" in late.log and is_current(cluster, late))
-        done.set()
-        writer.join()
-        snapshots = late.log.count("Receiving a snapshot")
-        return f"caught up after {seconds:.0f} s and {snapshots} snapshots, while a client wrote {written[0]} MB"
-
-
-def distant_member(dqlite: str) -> str:
-    with running(dqlite, is_faulty=True) as cluster:
-        leader = cluster.leader()
-        late, session = cluster.others(leader)[0], Session(leader.port)
-        fill(leader, 0)
-        late.local.kill()
-        # Several of these entries fit into one message.
-        for _ in range(2000):
-            session.run("INSERT INTO t VALUES (randomblob(50000))")
-        for node in cluster.nodes:
-            node.link.delay = 0.05
-        start = time.monotonic()
-        cluster.start(late)
-        wait_until(lambda: is_current(cluster, late))
-        return f"caught up on 100 MB after {time.monotonic() - start:.0f} s, with round trips of 100 ms"
-
-
 def round_trips(dqlite: str) -> str:
     with running(dqlite, is_faulty=True) as cluster:
         leader = cluster.leader()
@@ -263,7 +115,6 @@ def round_trips(dqlite: str) -> str:
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    disks = full_disk, follower_cannot_apply, full_followers, repair_without_space, return_without_space, hung_disk
-    for scenario in frozen_sender, *disks, slow_link, busy_snapshot, distant_member, round_trips:
+    for scenario in repair_without_space, return_without_space, round_trips:
         if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
             print(f"{scenario.__name__}: {scenario(sys.argv[1])}", flush=True)

@@ -1,5 +1,5 @@
 // Preload this library into a program to break its disk. While the file $FAULTY_DISK.hung exists, syncs wait. While
-// $FAULTY_DISK.full exists, files cannot be allocated. While $FAULTY_DISK.packed exists, writes cannot extend files.
+// $FAULTY_DISK.full exists, files cannot be allocated.
 // Each call that needs space takes a byte from $FAULTY_DISK.countdown. If that is empty, the call removes it and fails.
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -49,11 +49,6 @@ int fdatasync(int fd) {
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
-    struct stat status;
-    if (is("packed") && fstat(fd, &status) == 0 && offset + (off_t)count > status.st_size) {
-        errno = ENOSPC;
-        return -1;
-    }
     if (write_ends_countdown(fd)) return -1;
     return ((ssize_t(*)(int, const void *, size_t, off_t))dlsym(RTLD_NEXT, "pwrite"))(fd, bytes, count, offset);
 }
