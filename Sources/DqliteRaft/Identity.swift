@@ -14,10 +14,11 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "\(self.created)-\(String(self.number, radix: 16))" }
 
-    /// Returns `true` if this cluster was recovered from the data of `other`.
+    /// Returns `true` if this cluster may have been recovered from the data of `other`. That is no proof: it also holds
+    /// for one of two clusters that were recovered from the same one.
     package func isRecovered(from other: ClusterID) -> Bool {
-        // A recovery adds at most 2^32. Two clusters that were created in the same millisecond are much further apart.
-        self.created == other.created && self.number > other.number && self.number - other.number < 1 << 44
+        // A recovery adds up to 2^40. Two clusters that were created in the same millisecond are much further apart.
+        self.created == other.created && self.number > other.number && self.number - other.number < 1 << 48
     }
 
     /// Returns `true` if one of the two clusters was recovered from the other.

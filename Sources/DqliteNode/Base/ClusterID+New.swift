@@ -31,8 +31,12 @@ extension ClusterID {
     /// Whether the cluster began without data, rather than with an import or a recovery.
     var beganEmpty: Bool { self.number & Self.emptyMark == 0 }
 
+    /// Each recovery adds 1 to this, so it is the same for all clusters that were recovered from the same one. Releases
+    /// up to 0.8.0 have left it to chance.
+    var generation: UInt8 { UInt8(truncatingIfNeeded: self.number) }
+
     /// Returns the ID of a new cluster that is recovered from the data of this one.
     func recovered() -> ClusterID {
-        ClusterID(created: self.created, number: max(1, self.number &+ UInt64.random(in: 1...1 << 32)))
+        ClusterID(created: self.created, number: max(1, self.number &+ (UInt64.random(in: 0..<1 << 32) << 8 | 1)))
     }
 }

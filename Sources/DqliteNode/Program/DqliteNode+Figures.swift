@@ -14,7 +14,16 @@ extension DqliteNode {
         return try? await blocking { self.outage.report() }
     }
 
-    /// Returns the gauges about sessions, which the report of the node does not contain.
+    /// Returns the gauges that the report of the node does not contain.
+    func furtherFigures() async -> [Figure] {
+        let state = self.member.withLock { $0 }?.state.current
+        let count = state?.isLeading == true ? state?.concerns ?? 0 : 0
+        let concerns = Figure(
+            label: "dqlite_cluster_concerns", "The number of reasons for which this leader's members need attention",
+            value: { _ in Double(count) })
+        return await self.figuresOfSessions() + [concerns]
+    }
+
     func figuresOfSessions() async -> [Figure] {
         guard let storage = self.clients.withLock({ $0 })?.storage,
             let sessions = try? await blocking({ storage.sessionReports(withStatements: false) })
@@ -51,7 +60,7 @@ extension DqliteNode {
             var ended = gauges
             let start: ContinuousClock.Instant = .now
             if let report = await self.reportForMetrics() {
-                for figure in Figure.all + (await self.figuresOfSessions()) {
+                for figure in Figure.all + (await self.furtherFigures()) {
                     for (member, value) in figure.samples(report) {
                         let key = [figure.label, member]
                         let dimensions = member.map { [("member", $0)] } ?? []

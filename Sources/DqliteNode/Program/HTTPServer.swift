@@ -85,7 +85,7 @@ final class HTTPServer: Sendable {
         case "/metrics":
             guard let report = await self.node.reportForMetrics() else { return notRunning }
             let metrics = self.node.clients.withLock { $0 }?.metrics
-            return (.ok, PrometheusText(report, metrics, sessions: await self.node.figuresOfSessions()).text)
+            return (.ok, PrometheusText(report, metrics, further: await self.node.furtherFigures()).text)
         default: return (.notFound, "this node serves /livez, /readyz, and /metrics\n")
         }
     }

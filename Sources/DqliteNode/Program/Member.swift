@@ -205,6 +205,9 @@ final class Member: Sendable {
                 }
             },
             Duty(name: "members") { try await self.changes.watchMembers(listedIn: self.enrollment.founders) },
+            Duty(name: "concerns") {
+                try await self.reporter.watchConcerns(replacementDelay: self.configuration.consensus.replacementDelay)
+            },
             Duty(name: "removal") { try await self.enrollment.watchForRemoval() },
             Duty(name: "other clusters") { try await self.enrollment.watchForOtherClusters() },
             Duty(name: "version") { try await self.versions.raiseWhenDue() },

@@ -20,6 +20,8 @@ struct MemberState: Equatable, Sendable {
     var removal: Removal?
     /// The addresses in this node's list of members at which it has just reached nodes of other clusters.
     var foreignNodes: [String] = []
+    /// The number of lasting concerns about the members, or zero unless this node leads.
+    var concerns = 0
     /// Whether the node is damaged, and the cluster no longer depends on its data.
     var mayReplaceData = false
     /// Whether the directory has another ID than this member uses, so that a new member must start.

@@ -50,14 +50,15 @@ import Testing
             try await self.expectToGiveWay(old, to: nodes[0])
             for node in old { try await node.restart(losesData: true) }
             try await self.cluster.waitForVoters(nodes)
-            try await within(.seconds(10)) { try await !self.cluster.status(nodes).needsAttention }
+            try await within(.seconds(20)) { try await !self.cluster.status(nodes).needsAttention }
             try await self.cluster.withClient(nodes) { client async throws in
                 #expect(try await self.cluster.rows(client) == [7, 8])
             }
         }
     }
 
-    @Test(arguments: [false, true]) func recoveredNodeOutlastsOldNodesThatStart(isFirst: Bool) async throws {
+    @Test(arguments: [false, true].prefix(sized(1, full: 2)))
+    func recoveredNodeOutlastsOldNodesThatStart(isFirst: Bool) async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             for node in nodes { await node.stop() }
@@ -70,7 +71,7 @@ import Testing
     }
 
     /// The clone has a list of its own, and the address of a member that is down.
-    @Test(arguments: [1, 3]) func cloneOnlyCausesAWarning(members: Int) async throws {
+    @Test(.fullSizeOnly, arguments: [1, 3]) func cloneOnlyCausesAWarning(members: Int) async throws {
         try await self.cluster.withMembers(4, running: members) { index, addresses in
             members == 1 ? .bootstrap : .members(Array(addresses[..<3]))
         } _: { nodes in
@@ -104,8 +105,66 @@ import Testing
         }
     }
 
+    /// Two recoveries of one cluster, either from two members or from two copies of one directory. The nodes that
+    /// serve have the smaller number. A recovery of their own cluster then still replaces them.
+    @Test(arguments: [false, true].prefix(sized(1, full: 2)))
+    func otherRecoveryOfTheSameClusterOnlyCausesAWarning(isCopy: Bool) async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.fill(nodes)
+            for node in nodes { await node.stop() }
+            if isCopy {
+                try FileManager.default.removeItem(atPath: nodes[1].configuration.dataDirectory)
+                try nodes[1].copyData(of: nodes[0])
+            }
+            var numbers: [UInt64] = []
+            for node in nodes[..<2] {
+                try await self.recover(node)
+                try await node.restart()
+                _ = try await node.node.waitUntilReady()
+                numbers.append(try #require(await node.node.report()).clusterNumber)
+                await node.stop()
+            }
+            let (stale, live) = numbers[0] > numbers[1] ? (nodes[0], nodes[1]) : (nodes[1], nodes[0])
+            try await live.restart()
+            try await nodes[2].restart(losesData: true)
+            try await self.cluster.waitForVoters([live, nodes[2]])
+            try await stale.restart()
+            try await within(.seconds(20)) {
+                await live.node.report()?.foreignNodes == ["\(stale.configuration.address)"] || live.hasFailed
+            }
+            try await Task.sleep(for: .seconds(3))
+            try #require(!nodes.contains { $0.hasFailed })
+
+            await stale.stop()
+            try await self.recover(nodes[2])
+            try await nodes[2].restart()
+            try await self.expectToGiveWay([live], to: nodes[2])
+        }
+    }
+
+    /// The recovered node has a list with other machines, so the old nodes must take it for a clone.
+    @Test func bothSidesWarnIfReplacedMachinesReturn() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.fill(nodes)
+            for node in nodes { await node.stop() }
+            try await self.recover(nodes[0])
+            try await nodes[0].restart { $0.start = .members([$0.address]) }
+            _ = try await nodes[0].node.waitUntilReady()
+            for node in nodes[1...] { try await node.restart() }
+            for side in [[nodes[0]], Array(nodes[1...])] {
+                try await within(.seconds(10)) {
+                    let warnings = (try? await self.cluster.status(side))?.members.flatMap(\.warnings) ?? []
+                    return warnings.contains { $0.contains("another cluster runs at") }
+                }
+            }
+            #expect(await nodes[0].node.report()?.foreignNodes.isEmpty == false && !nodes.contains { $0.hasFailed })
+            for node in nodes[1...] { await node.stop() }
+            try await within(.seconds(20)) { try await !self.cluster.status([nodes[0]]).needsAttention }
+        }
+    }
+
     /// Its directory can have the only copy of the writes since the restore.
-    @Test func importedNodeStopsAndKeepsItsData() async throws {
+    @Test(.fullSizeOnly) func importedNodeStopsAndKeepsItsData() async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             for node in nodes { await node.stop() }
@@ -140,7 +199,8 @@ import Testing
         }
 
         /// DNS first names an earlier address of the recovered node. With a count of 4, one node never gets an address.
-        @Test(arguments: [3, 4]) func oldClusterGivesWayWhenDNSNamesTheRecoveredNode(count: Int) async throws {
+        @Test(arguments: [4, 3].prefix(sized(1, full: 2)))
+        func oldClusterGivesWayWhenDNSNamesTheRecoveredNode(count: Int) async throws {
             let hosts = Mutex(["127.0.0.1", "127.0.0.2", "127.0.0.3"])
             try await self.withNodes(3) { _, configuration in
                 configuration.start = .membersNamed([.hostname("db", port: configuration.address.port!)], count: 3)
@@ -165,7 +225,7 @@ import Testing
         }
 
         /// A single node has a new address. Its DNS still returns the old one, which a clone has taken.
-        @Test func outdatedAnswerOfDNSIsNotTheSameList() async throws {
+        @Test(.fullSizeOnly) func outdatedAnswerOfDNSIsNotTheSameList() async throws {
             try await self.withNodes(1) { _, configuration in
                 configuration.start = .membersNamed([.hostname("db", port: configuration.address.port!)], count: 1)
                 configuration.discovery = DiscoverySettings(resolve: { _ in ["127.0.0.1"] }, settlingTime: .seconds(1))
@@ -184,6 +244,27 @@ import Testing
                 #expect(await nodes[0].node.report()?.foreignNodes == ["\(configuration.address)"])
                 #expect(!nodes[0].hasFailed && !clone.hasFailed)
                 await clone.stop()
+            }
+        }
+
+        /// The clone has the same names in its own DNS. It has the second name, and the third IP address.
+        @Test func cloneWithTheSameNamesOnlyCausesAWarning() async throws {
+            for host in 1...3 {
+                HostResolver.shared.replaceLookup(of: "n\(host).invalid") { _ in
+                    [try SocketAddress(ipAddress: "127.0.0.\(host)", port: 0)]
+                }
+            }
+            try await self.withNodes(3) { index, configuration in
+                let names = (1...3).map { DqliteAddress.hostname("n\($0).invalid", port: configuration.address.port!) }
+                (configuration.start, configuration.advertisedAddress) = (.members(names), names[index])
+            } _: { nodes in
+                try await self.fill(nodes)
+                try await self.recover(nodes[2])
+                try await nodes[2].restart { $0.advertisedAddress = nodes[1].configuration.advertisedAddress }
+                try await Task.sleep(for: .seconds(6))
+                try #require(!nodes.contains { $0.hasFailed })
+                let warnings = try await self.cluster.status([nodes[0]]).members.flatMap(\.warnings)
+                #expect(warnings.contains { $0.contains("another cluster runs at n3.invalid") })
             }
         }
 

@@ -130,7 +130,7 @@ private final class Path: Sendable {
     }
 
     /// The node that is down misses a write, and is away for longer than a stall may last.
-    @Test func formingAndRestartingCauseNoWarning() async throws {
+    @Test(.fullSizeOnly) func formingAndRestartingCauseNoWarning() async throws {
         try await self.cluster.withMembers { nodes in
             try await self.cluster.waitForVoters(nodes)
             try await self.cluster.withClient(nodes) { client in
@@ -169,6 +169,87 @@ private final class Path: Sendable {
             #expect(PrometheusText(report, nil).text.contains("\ndqlite_node_missing_members 1\n"))
             try await nodes[2].restart()
             try await within(.seconds(30)) { try await !self.cluster.status(nodes).needsAttention }
+        }
+    }
+
+    @Test func listedSpareIsNotMissing() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.cluster.waitForVoters(nodes)
+            let cluster = DqliteCluster(members: nodes.map(\.configuration.address), logger: BackupSite.logger)
+            try await cluster.assign(.spare, to: try #require(nodes[2].node.status?.id))
+            try await within(.seconds(10)) {
+                let status = try await cluster.status()
+                return status.members.count { $0.role == .spare } == 1 && !status.needsAttention
+            }
+        }
+    }
+
+    @Test func leaderReportsADifferenceUntilItEnds() async throws {
+        try await BackupSite.with { site in
+            try await self.cluster.withMembers(2, running: 0) { nodes in
+                let ports = nodes.map { _ in LoopbackPort.unassigned() }
+                for (node, port) in zip(nodes, ports) {
+                    try await node.restart {
+                        ($0.httpAddress, $0.consensus.replacementDelay) = (
+                            .hostname("127.0.0.1", port: port), .seconds(5)
+                        )
+                        if node === nodes[0] { site.configure(&$0) }
+                    }
+                }
+                func leaderHasConcerns(_ expected: Bool) async throws -> Bool {
+                    guard let leader = nodes.firstIndex(where: { $0.node.status?.isServing == true }) else {
+                        return false
+                    }
+                    let text = try await PrintedCluster.http(port: ports[leader], "GET /metrics HTTP/1.1")
+                    return text.contains("\ndqlite_cluster_concerns ")
+                        && text.contains("\ndqlite_cluster_concerns 0\n") != expected
+                }
+                try await within(.seconds(15)) { try await leaderHasConcerns(true) }
+                #expect(nodes.contains { $0.hasLogged("A member needs attention") })
+                try await nodes[1].restart { site.configure(&$0) }
+                try await self.cluster.waitForVoters(nodes)
+                try await Task.sleep(for: .seconds(3))
+                try await within(.seconds(15)) { try await leaderHasConcerns(false) }
+            }
+        }
+    }
+
+    @Test func eachWarningOfTheStatusIsAConcern() {
+        var leader = NodeReport()
+        (leader.sqliteVersion, leader.tlsMode, leader.commitIndex, leader.appliedIndex) = ("3.40.1", "require", 1001, 1)
+        leader.leaderSettings = [LeaderSetting(name: "leases", text: "true")]
+        leader.continuousBackup = .init()
+        var function = DefinitionVersion()
+        (function.name, function.version) = ("fold", 1)
+        let changes: [(String, (inout NodeReport) -> Void)] = [
+            ("SQLite 3.45.0", { $0.sqliteVersion = "3.45.0" }), ("functions", { $0.definitions = [function] }),
+            ("plain text", { $0.tlsMode = "prefer" }), ("no --backup-to", { $0.continuousBackup = nil }),
+            ("--leases", { $0.leaderSettings[0].text = "false" }), ("to apply", { $0.appliedIndex = 0 }),
+        ]
+        #expect(leader.concerns(leader: leader) == [])
+        for (text, change) in changes {
+            var member = leader
+            change(&member)
+            #expect(member.concerns(leader: leader).map { $0.contains(text) } == [true])
+        }
+        leader.databases = [.init()]
+        leader.databases[0].definitions = [function]
+        #expect(leader.concerns(leader: leader).map { $0.contains("a database needs") } == [true])
+    }
+
+    /// Kubernetes stops the next pod as soon as this one is ready.
+    @Test func nodeIsReadyOnlyWhenItsNewAddressIsRecorded() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.cluster.waitForVoters(nodes)
+            for node in nodes {
+                let address = DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned())
+                try await node.restart { ($0.address, $0.start) = (address, .wait) }
+                _ = try await node.node.waitUntilReady()
+                let member = try #require(node.node.member.withLock { $0 })
+                while await member.reporter.obstacleToReadiness() != nil { try await Task.sleep(for: .milliseconds(5)) }
+                let leader = try #require(nodes.first { $0.node.status?.isServing == true })
+                #expect(await leader.node.report()?.members.contains { $0.address == "\(address)" } == true)
+            }
         }
     }
 

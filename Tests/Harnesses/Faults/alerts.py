@@ -21,7 +21,7 @@ from local_nodes import local_nodes, wait_until
 
 HTTP = ["--http", "127.0.0.1:0"]
 # The last scrape stands for this many further seconds, so that the test need not wait for the `for` of a rule.
-LASTING = 1200
+LASTING = 1900
 
 
 def scrape(node: Node) -> dict[str, str]:
@@ -156,6 +156,19 @@ def second_cluster() -> None:
         wait_until(lambda: any("foreign" in series and value == "1" for series, value in scrape(leader).items()), 20)
 
 
+def other_backup_setting() -> None:
+    """Only the leader has a continuous backup."""
+    alerts = "DqliteMemberNeedsAttention", "DqliteSettingsDiffer"
+    with tempfile.TemporaryDirectory() as backup, running(dqlite, 3, [*HTTP, "--replacement-delay", "5s"]) as cluster:
+        node = cluster.nodes[0]
+        node.local.stop()
+        node.local.start("--members", cluster.members, *HTTP, "--replacement-delay", "5s", "--backup-to", backup)
+        transfer = [dqlite, "transfer", "--members", cluster.members, node.address]
+        wait_until(lambda: subprocess.run(transfer, capture_output=True, check=False).returncode == 0, pause=0.5)
+        with expecting(cluster, *alerts):
+            wait_until(lambda: "A member needs attention" in node.log, limit=60)
+
+
 def empty_beside_backup() -> None:
     """A cluster loses all its data, and forms again."""
     with tempfile.TemporaryDirectory() as backup, running(dqlite, 1, [*HTTP, "--backup-to", backup]) as cluster:
@@ -168,7 +181,9 @@ def empty_beside_backup() -> None:
 
 
 SCENARIOS: list[Callable[[], None]]
-SCENARIOS = [rollout, slow_link, stalled_voter, missing_member, second_cluster, empty_beside_backup]
+SCENARIOS = [
+    rollout, slow_link, stalled_voter, missing_member, second_cluster, other_backup_setting, empty_beside_backup,
+]
 
 if __name__ == "__main__":
     dqlite, promtool, rules = sys.argv[1], sys.argv[2], Path(sys.argv[3]).resolve()

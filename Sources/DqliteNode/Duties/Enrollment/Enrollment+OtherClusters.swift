@@ -58,7 +58,8 @@ extension Founders {
     }
 
     /// Returns why a node has to stop if `dqlite recover` has replaced its cluster, because both would accept writes.
-    /// A clone is recovered too, but has another list.
+    /// A clone is recovered too, but has another list. If it has the same names in its own DNS, it calls itself by
+    /// another name than the one that leads to it here.
     ///
     /// - Parameter responses: The greetings of the nodes that it has dialed, by their address in this list.
     func reasonToGiveWay(to responses: [String: PeerHello], as member: Membership) -> DqliteNodeError? {
@@ -67,13 +68,28 @@ extension Founders {
         guard let own = member.greeter.configuredCluster, checksum != 0, node.secret != nil || !node.needsSecret else {
             return nil
         }
-        let successors = responses.filter { $1.listChecksum == checksum && $1.cluster?.isRecovered(from: own) == true }
+        let successors = responses.filter { address, other in
+            other.address == address && other.listChecksum == checksum
+                && other.provesRecovery(from: own, with: member.driver.view.configuration)
+        }
         return successors.keys.min().map { address in
             DqliteNodeError(
                 .cluster,
                 "the nodes at \(node.address) and \(address) belong to different clusters, and the latter was "
                     + "recovered from this node's cluster \(own), so this node gives way; \(Greeter.advice)")
         }
+    }
+}
+
+extension PeerHello {
+    /// Returns `true` if this node's cluster was recovered from another one, and not merely from the same earlier one.
+    fileprivate func provesRecovery(from own: ClusterID, with configuration: Configuration) -> Bool {
+        guard let cluster, cluster.isRecovered(from: own) else { return false }
+        // Such a cluster has no earlier one.
+        if own.beganEmpty { return true }
+        // Only a recovery takes a member's directory to another cluster. An earlier copy of it has the same generation.
+        return cluster.generation != own.generation
+            && configuration.servers.contains { $0.directory?.rawValue == self.directoryID }
     }
 }
 

@@ -56,12 +56,17 @@ private struct Lasting<Value: Equatable> {
 
 extension Founders {
     /// Returns how many fewer nodes have the data than this list demands. For example, a node that ran alone before
-    /// accepts writes immediately, although no other node has a copy yet.
+    /// accepts writes immediately, although no other node has a copy yet. A listed spare is not missing.
     func missingMembers(of member: Membership) -> Int {
         // A spare and a removed node receive no configuration.
         guard self.role(of: member.address) != .spare, member.state.current.removal == nil else { return 0 }
-        let holders = member.driver.view.configuration.servers.count { $0.role != .spare && !$0.awaitsVote }
-        return max(0, self.copies - holders)
+        let present = member.driver.view.configuration.servers.count { server in
+            guard server.role == .spare else { return !server.awaitsVote }
+            // A node that joins is a spare at first too. Only that node knows that it wants a vote.
+            let isJoining = server.id == member.id && server.directory == nil
+            return !isJoining && (self.discovery != nil || self.list.contains { $0.address == server.address })
+        }
+        return max(0, self.copies - present)
     }
 
     /// Returns the addresses of the voters that this list lacks. If the list comes from DNS, only the number of members

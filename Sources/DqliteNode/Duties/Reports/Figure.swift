@@ -47,7 +47,7 @@ struct Figure: Sendable {
             label: "dqlite_node_missing_members", "How many fewer nodes have the data than the node's list demands",
             value: { Double($0.missingMembers) }),
         Figure(
-            label: "dqlite_node_foreign_nodes", "The nodes of other clusters at the addresses of the node's list",
+            label: "dqlite_node_foreign_nodes", "The nodes of other clusters that the node lists or hears from",
             value: { Double($0.foreignNodes.count) }),
         Figure(
             label: "dqlite_node_warnings", "The number of warnings that the node adds to the status",

@@ -5,8 +5,8 @@ import Synchronization
 struct PrometheusText {
     private(set) var text = ""
 
-    init(_ report: NodeReport, _ metrics: NodeMetrics?, sessions: [Figure] = []) {
-        for figure in Figure.all + sessions {
+    init(_ report: NodeReport, _ metrics: NodeMetrics?, further: [Figure] = []) {
+        for figure in Figure.all + further {
             self.begin(figure.label, "gauge", figure.help)
             for (member, value) in figure.samples(report) {
                 self.add(figure.label, member.map { [("member", $0)] } ?? [], value)

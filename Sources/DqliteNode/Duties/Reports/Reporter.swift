@@ -15,6 +15,9 @@ struct Reporter: Sendable {
     let security: NodeSecurity?
     let leaderSettings: [LeaderSetting]
     let founders: Founders?
+    /// Until when a node is not ready without a recorded address. The leader never records one that it cannot reach,
+    /// and such a node works at its former address.
+    private let addressDeadline = ContinuousClock.now + .seconds(60)
 
     /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
     func report(countsFreePages: Bool) async throws -> NodeReport {
@@ -33,6 +36,7 @@ struct Reporter: Sendable {
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
             if report.serving { report.warnings += self.moveWarnings }
             self.compareWithList(&report)
+            self.addForeignCallers(to: &report)
             report.leaderSettings = self.leaderSettings
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
@@ -62,6 +66,14 @@ struct Reporter: Sendable {
         }
     }
 
+    private func addForeignCallers(to report: inout NodeReport) {
+        for address in self.member.greeter.foreignCallers where !report.foreignNodes.contains(address) {
+            report.foreignNodes.append(address)
+            report.warnings.append(
+                "a node of another cluster runs at \(address), and takes it for a member; \(Greeter.advice)")
+        }
+    }
+
     /// The moves that a leader has yet to record. A caller that cannot reach such a member learns of them only here.
     private var moveWarnings: [String] {
         self.member.transport.unrecordedPlaces(in: self.member.driver.view.configuration).map { place in
@@ -84,6 +96,11 @@ struct Reporter: Sendable {
         else {
             let hasLeader = ((try? await self.member.reportOfRaft())?.leaderID ?? 0) != 0
             return hasLeader ? "this node lags behind the leader" : "this node knows no leader"
+        }
+        // A rollout stops the next node now. With old addresses in DNS, that one finds only the recorded ones.
+        let recorded = self.member.driver.view.configuration[self.member.id]?.address
+        if recorded != self.member.address, .now < self.addressDeadline {
+            return "the leader has not recorded the address of this node yet"
         }
         return own.awaitsVote ? "this node does not have its vote yet" : nil
     }

@@ -74,6 +74,8 @@ package final class Greeter: Sendable {
         var logged: [String: ContinuousClock.Instant] = [:]
         /// The last nodes that had the same data directory, and when they have responded.
         var copies: [(node: PeerHello, time: ContinuousClock.Instant)] = []
+        /// The addresses of the last nodes of other clusters that have contacted this one, and when they have.
+        var foreignCallers: [(address: String, time: ContinuousClock.Instant)] = []
     }
 
     let node: Node
@@ -92,6 +94,7 @@ package final class Greeter: Sendable {
     private static let logInterval = Duration.seconds(60)
     private static let maximumLogged = 256
     private static let maximumCopies = 8
+    private static let maximumForeignCallers = 8
 
     /// - Parameter cluster: The cluster of this node if it already has a configuration. Otherwise, `nil`.
     package init(
@@ -173,6 +176,19 @@ package final class Greeter: Sendable {
         let (copies, newest) = self.state.withLock { ($0.copies, $0.newest) }
         let copy = copies.last { .now - $0.time < .seconds(newest.successor(of: $0.node) == nil ? 3600 : 5) }
         return copy.map { "\(PeerError.copy($0.node.address))" }
+    }
+
+    /// The nodes of other clusters that have contacted this one in the last 10 seconds. They need not be in its list,
+    /// as after a recovery that has replaced their machines.
+    var foreignCallers: [String] {
+        self.state.withLock { $0.foreignCallers }.filter { .now - $0.time < .seconds(10) }.map(\.address)
+    }
+
+    private func noteForeignCaller(at address: String) {
+        self.state.withLock { state in
+            state.foreignCallers.removeAll { $0.address == address }
+            state.foreignCallers = state.foreignCallers.suffix(Self.maximumForeignCallers - 1) + [(address, .now)]
+        }
     }
 
     /// Assigns this node to a new cluster.
@@ -260,6 +276,7 @@ package final class Greeter: Sendable {
             throw .leftBehind(movedTo: address)
         }
         if !isConfigured, theirs.isRecovered(from: own) { throw .recovered }
+        if side == .accepting, isConfigured { self.noteForeignCaller(at: other.address.printable) }
         if expectsThisNode, isAlone, theirs.created < own.created {
             let reason =
                 "node \(other.serverID) at \(other.address) belongs to an older cluster, which has a member with this "
