@@ -155,6 +155,8 @@ class Connection:
 
         Outside a transaction, the batch commits by itself, and survives a failover. Inside one, it uses a savepoint.
         """
+        if not isinstance(batch, Batch):
+            raise TypeError(f"executebatch() needs a dqlite.Batch, not {type(batch).__name__}")
         with self._lock:
             self._check_open()
             try:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -15,6 +17,8 @@ if TYPE_CHECKING:
 
 # The bytes of a batch, which FEATURE_TRANSPARENT_BATCHES allows, and those that a statement needs beside its own.
 _MAXIMUM_SIZE, _OVERHEAD = 1 << 20, 4
+# The seconds that a batch should take. Signal handlers can then wait for its end, as for that of a single statement.
+_DURATION = 0.1
 _SQLITE_INTERRUPT = 9
 
 _Values = tuple[object, ...]
@@ -28,6 +32,9 @@ class ManyRuns:
         self.connection = connection
         self.statement = statement
         self.run_alone = run_alone
+        # The number of rows for the next batch, and the seconds of the shortest request so far.
+        self.count = 2
+        self.shortest = math.inf
 
     def run(self, rows: Iterable[Parameters]) -> Iterator[int]:
         """Reads ahead in `rows`, so pass only a list or a tuple."""
@@ -37,7 +44,9 @@ class ManyRuns:
         for row in rows:
             if not can_batch:
                 # The first run waits for the write lock, for which it must not get the time of a whole batch.
+                start = time.monotonic()
                 yield self.run_alone(values_for(names, row))
+                self.note_pace(1, start)
                 can_batch = self.connection._client.can_batch_rows()
                 continue
             try:
@@ -46,12 +55,21 @@ class ManyRuns:
             except Exception:
                 yield from self.send(part)
                 raise
-            if len(part) == _library.MAXIMUM_BATCH or size + len(packed) + _OVERHEAD > _MAXIMUM_SIZE:
+            if len(part) >= self.count or size + len(packed) + _OVERHEAD > _MAXIMUM_SIZE:
+                start = time.monotonic()
                 yield from self.send(part)
+                self.note_pace(len(part), start)
                 part, size = [], 0
             part.append((values, packed))
             size += len(packed) + _OVERHEAD
         yield from self.send(part)
+
+    def note_pace(self, count: int, start: float) -> None:
+        if count and (seconds := time.monotonic() - start) > 0:
+            self.shortest = min(self.shortest, seconds)
+            # On a distant link, even one row takes longer than a batch should.
+            duration = max(_DURATION, 2 * self.shortest)
+            self.count = max(2, min(int(count * duration / seconds), _library.MAXIMUM_BATCH))
 
     def send(self, items: list[_Item]) -> Iterator[int]:
         """A batch that fails is undone. Its items then run again in smaller parts, until the failing one is alone."""

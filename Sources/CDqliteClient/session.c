@@ -148,8 +148,9 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
     // This field would reject the statements that follow a COMMIT. Without it, the node reports a lost transaction only
     // once, so it has to guard the requests after that.
     request->in_transaction = client->transaction && (is_in_callback || client->is_rolled_back || client->misses_end);
-    // The text does not tell whether a statement such as RELEASE commits.
-    client->call.may_commit = !client->call.is_idempotent && !is_in_callback;
+    // The text does not tell whether a statement such as RELEASE commits. But a batch cannot end a transaction.
+    bool is_in_savepoint = client->transaction && request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+    client->call.may_commit = !client->call.is_idempotent && !is_in_callback && !is_in_savepoint;
     client->call.is_script = false;
     request->sends_heartbeats = client->options[DQLITE_CLIENT_HEARTBEATS] != 0;
     return request->sends_heartbeats ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;

@@ -3,9 +3,11 @@ internal import Synchronization
 
 /// Lists and ends the sessions of all clients.
 extension Engine {
-    /// Whether a request can reach its time limit while its transaction still has time.
-    package var hasShorterLimitForRequests: Bool {
+    /// Whether a batch can reach a limit that its statements would not reach one by one in the same transaction.
+    package var limitsBatchesSooner: Bool {
+        // The savepoint of a batch keeps the old version of each changed page in a temporary file.
         self.configuration.maximumStatementDuration < self.configuration.maximumTransactionDuration
+            || !self.configuration.temporarySizeGrows
     }
 
     /// Describes the open sessions, with those that are most likely to hold up others first.

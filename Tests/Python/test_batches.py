@@ -62,6 +62,7 @@ class Batches(NodeTest):
             self.assertRaises(dqlite.ProgrammingError, dqlite.Batch().add, *arguments)
         self.assertRaises(ValueError, dqlite.Batch().add, "SELECT 1", required_changes=-1)
         connection = self.connect_with_table()
+        self.assertRaises(TypeError, connection.executebatch, ["SELECT 1"])
         self.fails(dqlite.DataError, "not committed", connection.executebatch, batch_of(*[("SELECT 1",)] * 10_001))
         self.fails(dqlite.OperationalError, "not committed", connection.executebatch, batch_of(("COMMIT",)))
         invalid = batch_of((f"{INSERT} RETURNING CAST(x'ff' AS TEXT)", [1]))

@@ -8,8 +8,10 @@ import re
 import sqlite3
 import tempfile
 import time
+from unittest import mock
 
 import dqlite
+from dqlite._many import ManyRuns
 from support import IS_FULL_SIZE, PROGRAM, ROOT, NodeTest, local_nodes
 
 SCHEMA = """
@@ -144,13 +146,38 @@ class Limits(NodeTest):
             connection.executemany(f"{INSERT} RETURNING zeroblob(3000000)", [[number] for number in range(8)])
         self.assertEqual(self.stored(), list(range(8)))
 
-    def test_a_node_with_a_short_limit_for_statements_gets_single_rows(self):
-        with local_nodes(PROGRAM) as (node,):
-            node.start("--maximum-statement-duration", "1m")
-            with contextlib.closing(dqlite.connect(node.address, "short", timeout=60)) as connection:
-                connection.executescript("CREATE TABLE t (x)")
-                self.assertEqual(connection.executemany(INSERT, [[1], [2], [3]]).rowcount, 3)
-                self.assertFalse(connection._client.can_batch_rows())
+    def test_a_node_with_lower_limits_gets_single_rows(self):
+        for flag in "--maximum-statement-duration=1m", "--maximum-temporary-size=8MiB":
+            with local_nodes(PROGRAM) as (node,):
+                node.start(flag)
+                with contextlib.closing(dqlite.connect(node.address, "short", timeout=60)) as connection:
+                    connection.executescript("CREATE TABLE t (x)")
+                    self.assertEqual(connection.executemany(INSERT, [[1], [2], [3]]).rowcount, 3)
+                    self.assertFalse(connection._client.can_batch_rows(), flag)
+
+    def test_a_lost_batch_needs_no_leader_for_its_outcome(self):
+        connection = self.connect_with_table()
+        connection.execute(INSERT, [0])
+        with self.cut_before(0, b"second"):
+            links = len(self.link.requests)
+            rows = [["first"], ["second"], ["third"]]
+            self.fails(dqlite.OperationalError, "not committed", connection.executemany, INSERT, rows)
+        # A search would last for the time of all rows, even if no node responds.
+        self.assertEqual(len(self.link.requests), links)
+
+    def test_slow_rows_make_short_batches(self):
+        """Otherwise, a signal's handler would run during a batch, and its exception would cost the transaction."""
+        def run_rows(rows):
+            sizes.append(len(rows))
+            clock[0] += 0.01 * len(rows)
+            return len(rows)
+
+        sizes, clock = [], [0]
+        connection = mock.Mock(_is_interrupted=False, _client=mock.Mock(run_rows=run_rows))
+        runs = ManyRuns(connection, mock.Mock(sql=INSERT, names=(None,)), lambda row: run_rows([row]))
+        with mock.patch("time.monotonic", lambda: clock[0]):
+            self.assertEqual(sum(runs.run([[1]] * 3000)), 3000)
+        self.assertTrue(5 <= max(sizes) <= 20, sizes)
 
     def test_the_import_of_the_manual_survives_a_failover_before_each_request(self):
         (code,) = re.findall(r"^```python\n(import csv\n.*?)^```$", (ROOT / "docs/python.md").read_text(), re.M | re.S)

@@ -35,7 +35,7 @@ final class FakeStorage: Storage {
     func costs(_: ListCostsRequest) -> ListCostsResponse { ListCostsResponse() }
     func endSession(_: UInt64, completion _: @escaping @Sendable () -> Void) -> SessionReport? { nil }
 
-    var hasShorterLimitForRequests: Bool { false }
+    var limitsBatchesSooner: Bool { false }
 
     func beginWriteSession() -> UInt64? { nil }
 

@@ -13,8 +13,8 @@ protocol Storage: Sendable {
     func databaseNames() throws(EngineError) -> [String]
     func hasDatabase(_ name: String) throws(EngineError) -> Bool
     func beginWriteSession() -> UInt64?
-    /// Whether a request can reach its time limit while its transaction still has time.
-    var hasShorterLimitForRequests: Bool { get }
+    /// Whether a batch can reach a limit that its statements would not reach one by one in the same transaction.
+    var limitsBatchesSooner: Bool { get }
     func sessionReports(withStatements: Bool) -> [SessionReport]
     func costs(_ request: ListCostsRequest) throws(EngineError) -> ListCostsResponse
     /// See ``Engine/endSession(_:completion:)``.
@@ -116,7 +116,7 @@ struct EngineStorage: Storage {
 
     func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }
 
-    var hasShorterLimitForRequests: Bool { self.slot.engine?.hasShorterLimitForRequests ?? true }
+    var limitsBatchesSooner: Bool { self.slot.engine?.limitsBatchesSooner ?? true }
 
     func sessionReports(withStatements: Bool) -> [SessionReport] {
         self.slot.engine?.sessionReports(withStatements: withStatements) ?? []

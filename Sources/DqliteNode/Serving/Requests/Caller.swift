@@ -69,7 +69,7 @@ package struct Caller: Sendable {
         let limits: DqliteNodeConfiguration.Limits = self.node.limits
         if min(limits.frameSize, limits.requestBytesPerConnection, limits.requestBytes) >= 2 << 20 {
             response.features.append(.turns)
-            if !self.node.storage.hasShorterLimitForRequests { response.features.append(.transparentBatches) }
+            if !self.node.storage.limitsBatchesSooner { response.features.append(.transparentBatches) }
         }
         let configuration = self.node.cluster.view.configuration
         guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
