@@ -80,8 +80,6 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: { path: /readyz, port: http }
-            # This slows a rollout, so that the leader records each pod's new address before the leader is replaced.
-            initialDelaySeconds: 3
             periodSeconds: 2
             timeoutSeconds: 2
           resources:

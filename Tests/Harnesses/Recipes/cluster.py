@@ -124,6 +124,24 @@ class Cluster:
         self.replaced.append((cluster, self._directory))
         self._edit(r'(DQLITE_DATA, value: "[^"]*)', r"\1-2")
         self._follow(blocks("Stop the nodes")[0])
+        self._block_old_directory()
+
+    def _block_old_directory(self) -> None:
+        """Like an operator's shell, this continues after a pod that cannot run."""
+        self._follow("set +e\n" + blocks("Stop the nodes")[1].replace("OLD", self.replaced[-1][1]) + "true")
+
+    def _check_earlier_manifest(self) -> None:
+        """Checks that no pod can start the old cluster, or an empty one in its place."""
+        for pod in self.kubernetes.running.values():
+            data = f"DQLITE_DATA=/var/lib/dqlite/{self.replaced[-1][1]}"
+            # The running node has the pod's address and its ports.
+            places = [f"DQLITE_{name}={next(self.site.addresses)}:9001" for name in ("ADDRESS", "ADVERTISE")]
+            try:
+                pod.run("env", "-u", "DQLITE_HTTP", data, *places, "timeout", "60", *pod.command)
+            except Failure as failure:
+                assert "Not a directory" in str(failure), failure
+            else:
+                raise AssertionError(f"{pod.name} starts with the earlier manifest")
 
     def _restore(self, cluster: str, options: str = "") -> None:
         listing, restore, start, _ = blocks("Restore the cluster")
@@ -136,9 +154,11 @@ class Cluster:
     def _check_old_directories(self) -> None:
         """Checks that all pods still have the data from before the first restore."""
         for pod in self.kubernetes.pods.values():
-            assert (pod.claims["data"].folder / self.replaced[0][1] / "identity").exists()
+            assert (pod.claims["data"].folder / f"{self.replaced[0][1]}.kept/identity").exists()
 
     def _clean_up(self) -> None:
+        self._block_old_directory()
+        self._check_earlier_manifest()
         self._check_all_serve()
         current = self.ledger.status()["cluster"]
         while self.replaced:
@@ -146,7 +166,8 @@ class Cluster:
             assert cluster != current
             self._follow(blocks("Restore the cluster")[-1].replace("CLUSTER", cluster).replace("OLD", directory))
         for name, claim in self.kubernetes.claims.items():
-            rest = {path.name for path in claim.folder.iterdir()} - {self._directory, f"cluster-{current}"}
+            rest = {path.name for path in claim.folder.iterdir() if path.is_dir()}
+            rest -= {self._directory, f"cluster-{current}"}
             assert not rest, f"{name} still has {rest}"
 
     def start(self) -> None:
@@ -246,6 +267,7 @@ class Cluster:
         self._restore(cluster)
         self._check_incomplete()
         self.kubernetes.start_workers(dead)
+        self._block_old_directory()
         self._check_old_directories()
         self._clean_up()
 

@@ -2,7 +2,6 @@
 
 import copy
 import http.client
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,7 +33,6 @@ class Container(Host):
         mounts = {mount["mountPath"]: volume(mount["name"]) for mount in self.spec["volumeMounts"]}
         assert "/tmp" in mounts, "the container has no temporary directory"
         super().__init__(site, name, next(site.addresses), mounts)
-        self.created = time.monotonic()
         command, self.variables = image()
         self.command = self.spec.get("command", command)
         for entry in self.spec["env"]:
@@ -76,11 +74,6 @@ class Pod:
         assert self.container.is_running, f"{self.name} has exited"
         probe = self.container.spec.get("readinessProbe")
         return not probe or self.container.get(probe["httpGet"]["path"]) is not None
-
-    @property
-    def lets_rollout_continue(self) -> bool:
-        delay = self.container.spec.get("readinessProbe", {}).get("initialDelaySeconds", 0)
-        return self.is_ready and time.monotonic() - self.container.created >= delay
 
     def fits(self, worker: Worker) -> bool:
         is_open = worker.is_alive and not worker.is_cordoned

@@ -142,7 +142,7 @@ class Kubernetes:
                 self.reconcile()
             if not self.pods[name].can_run:
                 wait_in_vain(options, f"{name}, which cannot run")
-            wait_until(lambda: self.pods[name].lets_rollout_continue)  # noqa: B023
+            wait_until(lambda: self.pods[name].is_ready)  # noqa: B023
 
     @property
     def names(self) -> list[str]:
