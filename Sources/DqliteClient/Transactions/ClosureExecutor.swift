@@ -1,3 +1,4 @@
+import Dispatch
 import DqliteThreads
 import NIOCore
 import NIOPosix
@@ -15,9 +16,17 @@ import NIOPosix
 ///
 /// Its threads run nothing but jobs of tasks, in the order of their arrival. They start when needed, and last as long
 /// as the process.
-///
-/// @unchecked: `condition` guards everything that changes.
-package final class ClosureExecutor: TaskExecutor, @unchecked Sendable {
+package final class ClosureExecutor: TaskExecutor {
+    private struct State {
+        /// The jobs that wait for a thread. Each task has at most one.
+        var jobs = CircularBuffer<UnownedJob>()
+        /// The semaphores of the idle threads. The last one has run most recently.
+        var idleThreads: [DispatchSemaphore] = []
+        var threads = 1
+        /// Whether a thread was started or woken, and has not looked for a job yet.
+        var isWaking = true
+    }
+
     /// Closures also compute before they have the lock, and in child tasks. They can then use all processors, and still
     /// leave a thread to the one that has the lock.
     package static let maximumThreads: Int = 2 * max(1, sysconf(CInt(_SC_NPROCESSORS_ONLN)))
@@ -30,12 +39,7 @@ package final class ClosureExecutor: TaskExecutor, @unchecked Sendable {
     /// Has a value only on the executor's threads.
     private static let current = ThreadSpecificVariable<ClosureExecutor>()
 
-    private let condition = Condition()
-    /// The jobs that wait for a thread. Each task has at most one.
-    private var jobs = CircularBuffer<UnownedJob>()
-    private var threads = 1
-    /// The number of threads that wait for a job, or were woken and have not taken one yet.
-    private var idleThreads = 0
+    private let state = Monitor(State())
 
     /// Runs `body` and its child tasks on this executor, unless the task already prefers one. `body` stays on the
     /// caller's actor (rule 82).
@@ -59,35 +63,53 @@ package final class ClosureExecutor: TaskExecutor, @unchecked Sendable {
 
     package func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
-        let hasIdleThread: Bool = self.condition.withLock {
-            self.jobs.append(job)
-            if self.jobs.count <= self.idleThreads { return true }
-            // If no further thread starts, the job waits for one of the others.
-            if self.threads < Self.maximumThreads, startThread({ self.work() }) { self.threads += 1 }
-            return false
+        let thread: DispatchSemaphore? = self.state.withLock { state in
+            state.jobs.append(job)
+            return self.findThread(&state)
         }
-        // Signal after unlocking, so that the woken thread finds the lock free.
-        if hasIdleThread { self.condition.signal() }
+        thread?.signal()
+    }
+
+    /// Starts a thread if a job needs one, or returns an idle one, which the caller wakes after unlocking.
+    ///
+    /// Only one thread wakes at a time, and wakes the next one if jobs are left. A group commit resumes many short jobs
+    /// at once, for which waking all threads would cost more than it saves.
+    private func findThread(_ state: inout State) -> DispatchSemaphore? {
+        guard !state.jobs.isEmpty, !state.isWaking else { return nil }
+        if let thread = state.idleThreads.popLast() {
+            state.isWaking = true
+            return thread
+        }
+        // If no further thread starts, the job waits for one of the others.
+        if state.threads < Self.maximumThreads, startThread({ self.work() }) {
+            state.threads += 1
+            state.isWaking = true
+        }
+        return nil
     }
 
     private func work() {
         Self.current.currentValue = self
+        let semaphore = DispatchSemaphore(value: 0)
+        var hasWoken = true
         while true {
-            let job: UnownedJob = self.nextJob()
-            #if canImport(ObjectiveC)
-                autoreleasepool { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
-            #else
-                job.runSynchronously(on: self.asUnownedTaskExecutor())
-            #endif
+            let (job, next): (UnownedJob?, DispatchSemaphore?) = self.state.withLock { state in
+                if hasWoken { state.isWaking = false }
+                if let job = state.jobs.popFirst() { return (job, self.findThread(&state)) }
+                state.idleThreads.append(semaphore)
+                return (nil, nil)
+            }
+            next?.signal()
+            if let job { self.perform(job) } else { semaphore.wait() }
+            hasWoken = job == nil
         }
     }
 
-    private func nextJob() -> UnownedJob {
-        self.condition.withLock {
-            self.idleThreads += 1
-            while self.jobs.isEmpty { self.condition.wait() }
-            self.idleThreads -= 1
-            return self.jobs.removeFirst()
-        }
+    private func perform(_ job: UnownedJob) {
+        #if canImport(ObjectiveC)
+            autoreleasepool { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+        #else
+            job.runSynchronously(on: self.asUnownedTaskExecutor())
+        #endif
     }
 }
