@@ -27,9 +27,9 @@ package final class ClosureExecutor: TaskExecutor {
         var isWaking = true
     }
 
-    /// Closures also compute before they have the lock, and in child tasks. They can then use all processors, and still
-    /// leave a thread to the one that has the lock.
-    package static let maximumThreads: Int = 2 * max(1, sysconf(CInt(_SC_NPROCESSORS_ONLN)))
+    /// Closures also compute before they have the lock, and in child tasks, so they need all processors. With twice as
+    /// many threads, such child tasks were a tenth slower.
+    package static let maximumThreads: Int = max(2, sysconf(CInt(_SC_NPROCESSORS_ONLN)))
 
     /// The executor of all clients, or `nil` if the system could not create its first thread.
     private static let shared: ClosureExecutor? = {
