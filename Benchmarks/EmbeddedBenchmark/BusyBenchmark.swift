@@ -35,7 +35,7 @@ struct BusyBenchmark {
         }
     }
 
-    /// What a closure does besides its statements.
+    /// The work of a closure besides its statements.
     private enum Extra { case nothing, computesFirst, computesInChildren }
 
     private typealias Instant = ContinuousClock.Instant

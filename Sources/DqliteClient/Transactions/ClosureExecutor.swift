@@ -9,7 +9,6 @@ import NIOPosix
     import Musl
 #else
     import Darwin
-    import ObjectiveC
 #endif
 
 /// Runs the closures that can hold a write lock, so that they do not wait behind the program's other tasks (rule 90).
