@@ -15,7 +15,9 @@ extension Engine {
     /// A connection keeps many stateless sessions ready. Of its idle ones, the result has one for each database.
     package func sessionReports(withStatements: Bool) -> [SessionReport] {
         var reports: [SessionReport] = []
-        for sessions in Dictionary(grouping: self.openSessions, by: { ObjectIdentifier($0.database) }).values {
+        let groups = Dictionary(grouping: self.openSessions) { ObjectIdentifier($0.database) }
+        // The dictionary's order depends on addresses, so a seed would not repeat its run.
+        for sessions in groups.values.sorted(by: { $0[0].number < $1[0].number }) {
             var idle: [SessionClient: SessionReport] = [:]
             let all = sessions[0].database.reports(of: sessions, withStatements: withStatements)
             for (session, report) in zip(sessions, all) {

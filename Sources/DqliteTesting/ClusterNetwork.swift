@@ -21,7 +21,7 @@ final class ClusterNetwork: Sendable {
         /// Nodes that neither clients nor other nodes can reach, because the test has killed them.
         var dead: Set<UInt64> = []
         var paused: Set<UInt64> = []
-        var links: [ObjectIdentifier: Link] = [:]
+        var links: [Link] = []
 
         func allows(from owner: UInt64, to target: UInt64?) -> Bool {
             let nodes = [owner, target].compactMap(\.self)
@@ -43,7 +43,7 @@ final class ClusterNetwork: Sendable {
     func disconnect(_ id: UInt64) {
         self.close { state in
             state.disconnected.insert(id)
-            return state.links.values.filter { $0.target != nil && ($0.owner == id || $0.target == id) }
+            return state.links.filter { $0.target != nil && ($0.owner == id || $0.target == id) }
         }
     }
 
@@ -52,7 +52,7 @@ final class ClusterNetwork: Sendable {
     func kill(_ id: UInt64) {
         self.close { state in
             state.dead.insert(id)
-            return state.links.values.filter { $0.owner == id || $0.target == id }
+            return state.links.filter { $0.owner == id || $0.target == id }
         }
     }
 
@@ -67,7 +67,7 @@ final class ClusterNetwork: Sendable {
     func resume(_ id: UInt64) {
         let links = self.state.withLock { state in
             state.paused.remove(id)
-            return state.links.values.filter { $0.owner == id }
+            return state.links.filter { $0.owner == id }
         }
         for link in links { link.channel.eventLoop.execute { link.valve.value.open() } }
     }
@@ -107,9 +107,9 @@ final class ClusterNetwork: Sendable {
             owner: owner, target: target, channel: channel, valve: NIOLoopBound(valve, eventLoop: channel.eventLoop))
         try self.state.withLock { state in
             guard state.allows(from: owner, to: target) else { throw Disconnected() }
-            state.links[ObjectIdentifier(channel)] = link
+            state.links.append(link)
         }
-        channel.closeFuture.whenComplete { _ in self.state.withLock { $0.links[ObjectIdentifier(channel)] = nil } }
+        channel.closeFuture.whenComplete { _ in self.state.withLock { $0.links.removeAll { $0.channel === channel } } }
     }
 }
 

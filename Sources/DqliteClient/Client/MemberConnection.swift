@@ -18,8 +18,8 @@ final class MemberConnection: Sendable {
         var hasDiscardedFirst = false
         /// The idle sessions, with the oldest one first.
         var idle: [DqliteConnection] = []
-        /// All open connections, whether idle or in use.
-        var links: [ObjectIdentifier: ConnectionLink] = [:]
+        /// All open connections, whether idle or in use, with the oldest one first.
+        var links: [ConnectionLink] = []
     }
 
     /// The use of a connection by one request or session. It ends when the lease is deallocated.
@@ -218,12 +218,11 @@ final class MemberConnection: Sendable {
     }
 
     private func note(_ link: ConnectionLink) {
-        let id = ObjectIdentifier(link)
-        self.state.withLock { $0.links[id] = link }
+        self.state.withLock { $0.links.append(link) }
         link.closeFuture.whenComplete { [weak self] _ in
             guard let self else { return }
             self.state.withLock { state in
-                state.links[id] = nil
+                state.links.removeAll { $0 === link }
                 state.idle.removeAll { $0.link === link }
             }
         }
@@ -244,7 +243,7 @@ final class MemberConnection: Sendable {
     /// Closes all connections and fails the requests in flight.
     func close(_ error: DqliteError) {
         self.retire()
-        for link in self.state.withLock({ Array($0.links.values) }) { link.close(error) }
+        for link in self.state.withLock({ $0.links }) { link.close(error) }
     }
 
     // MARK: Requests about the cluster

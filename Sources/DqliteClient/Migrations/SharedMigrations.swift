@@ -11,14 +11,15 @@ final class SharedMigrations: Sendable {
         var migrations: DqliteMigrations
     }
 
-    /// The callers that wait for each unfinished job.
-    private typealias Waiters = [Job: [ObjectIdentifier: Completion<Void>]]
+    /// The callers that wait for each unfinished job, by their numbers.
+    private typealias Waiters = [Job: [Int: Completion<Void>]]
 
     /// The largest number of unfinished jobs.
     static let limit = 1024
 
     /// The waiters, or `nil` after the client has stopped.
     private let waiters = Mutex<Waiters?>([:])
+    private let callers = Atomic<Int>(0)
     /// The jobs that have exceeded a time limit of the node. Without a pause, each request would start one again, and
     /// block all writes to its database.
     private let paused: Mutex<[Job: (error: DqliteError, end: NIODeadline)]> = Mutex([:])
@@ -61,6 +62,7 @@ final class SharedMigrations: Sendable {
     func apply(_ migrations: DqliteMigrations, with client: DqliteClient) async throws(DqliteError) {
         let job = Job(database: Array(client.openedDatabase.utf8), migrations: migrations)
         let waiter = Completion<Void>()
+        let number = self.callers.add(1, ordering: .relaxed).newValue
         let isNew = try self.waiters.withLock { waiters throws(DqliteError) -> Bool in
             guard let count = waiters?.count else { throw LeaderBoard.shutDown }
             if let pause = self.paused.withLock({ $0[job] }), client.now < pause.end { throw pause.error }
@@ -68,10 +70,10 @@ final class SharedMigrations: Sendable {
             guard !isNew || count < Self.limit else {
                 throw DqliteError(.tooManyRequests, reason: "\(count) databases are being migrated; try again later")
             }
-            waiters?[job, default: [:]][ObjectIdentifier(waiter)] = waiter
+            waiters?[job, default: [:]][number] = waiter
             return isNew
         }
-        defer { self.waiters.withLock { $0?[job]?[ObjectIdentifier(waiter)] = nil } }
+        defer { self.waiters.withLock { $0?[job]?[number] = nil } }
         if isNew { self.queue.continuation.yield((job, client)) }
         try await waiter.wait(onCancel: {}).get()
     }

@@ -157,10 +157,8 @@ struct FairQueue<Element> {
         }
         var times: [ObjectIdentifier: Duration] = [:]
         for job in jobs { times[job.owner.connection, default: .zero] += now - job.start }
-        guard let (connection, time) = times.max(by: { $0.value < $1.value }), time >= self.maximumTime else {
-            return nil
-        }
-        let oldest = jobs.filter { $0.owner.connection == connection }.min { $0.start < $1.start }
+        guard let time = times.values.max(), time >= self.maximumTime else { return nil }
+        let oldest = jobs.filter { times[$0.owner.connection] == time }.min { $0.start < $1.start }
         guard let index = self.running.firstIndex(where: { $0.number == oldest?.number }) else { return nil }
         self.running[index].mustEnd = true
         return self.running[index].element

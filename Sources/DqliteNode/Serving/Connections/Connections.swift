@@ -30,6 +30,9 @@ package final class Connections: Sendable {
         var isClosing = false
         var waiting: [CheckedContinuation<Void, Never>] = []
 
+        /// The oldest comes first. The dictionary's order depends on addresses, so a seed would not repeat its run.
+        var channels: [any Channel] { self.connections.values.sorted { $0.number < $1.number }.map(\.channel) }
+
         /// Adds `change` to the number of connections that have this purpose.
         mutating func count(_ purpose: Purpose?, _ change: Int) {
             switch purpose {
@@ -139,14 +142,14 @@ package final class Connections: Sendable {
     func shutDown(_ event: ShutdownEvent) {
         let channels = self.state.withLock { state in
             state.isClosing = true
-            return state.connections.values.map(\.channel)
+            return state.channels
         }
         for channel in channels { channel.pipeline.fireUserInboundEventTriggered(event) }
     }
 
     /// Closes all open connections immediately.
     func closeAll() {
-        for channel in self.state.withLock({ $0.connections.values.map(\.channel) }) { channel.close(promise: nil) }
+        for channel in self.state.withLock({ $0.channels }) { channel.close(promise: nil) }
     }
 
     /// Waits until no connection is open.

@@ -16,7 +16,7 @@ final class RouteTable: Sendable {
         var delays: [Int: (routes: Set<Route>, by: Duration)] = [:]
         var lastNumber = 0
         var nodes: [String: Int] = [:]
-        var listeners: [ObjectIdentifier: @Sendable () -> Void] = [:]
+        var listeners: [(key: ObjectIdentifier, notify: @Sendable () -> Void)] = []
     }
 
     private let state = Mutex(State())
@@ -67,13 +67,16 @@ final class RouteTable: Sendable {
         let (number, listeners) = self.state.withLock { state in
             state.lastNumber += 1
             body(&state, state.lastNumber)
-            return (state.lastNumber, Array(state.listeners.values))
+            return (state.lastNumber, state.listeners)
         }
-        for listener in listeners { listener() }
+        for listener in listeners { listener.notify() }
         return number
     }
 
     func listen(_ key: ObjectIdentifier, _ listener: (@Sendable () -> Void)?) {
-        self.state.withLock { $0.listeners[key] = listener }
+        self.state.withLock { state in
+            state.listeners.removeAll { $0.key == key }
+            if let listener { state.listeners.append((key, listener)) }
+        }
     }
 }
