@@ -3,6 +3,7 @@
 
 #include <linux/futex.h>
 #include <sched.h>
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -98,4 +99,10 @@ void preempt(uint64_t count) {
 // Returns a number that depends on every switch between threads so far.
 EXPORT uint64_t simulated_digest(void) {
     return world->digest;
+}
+
+// scripts/run-tests shows this number, so that a developer can tell whether a run has repeated another one.
+__attribute__((destructor)) static void print_digest(void) {
+    if (!self || !world->is_alone || self->machine != 0) return;
+    dprintf(STDERR_FILENO, "Schedule: %08x\n", (unsigned)(simulated_digest() >> 32));
 }

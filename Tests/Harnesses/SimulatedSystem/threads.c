@@ -2,10 +2,12 @@
 #include "system.h"
 
 #include <limits.h>
+#include <link.h>
 #include <linux/futex.h>
 #include <semaphore.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -78,6 +80,24 @@ EXPORT int pthread_once(pthread_once_t *once, void (*body)(void)) {
 
 // MARK: Locks
 
+// The code of Swift's runtime. It takes locks when it first meets a type, even in functions without any effect, such as
+// a sort. Whether it meets the type can depend on addresses, so these locks must not use random numbers.
+static uintptr_t runtime_start, runtime_size;
+
+static int note_runtime(struct dl_phdr_info *library, size_t size, void *unused) {
+    (void)size, (void)unused;
+    if (!strstr(library->dlpi_name, "/libswiftCore.so")) return 0;
+    runtime_start = library->dlpi_addr;
+    for (const ElfW(Phdr) *part = library->dlpi_phdr; part < library->dlpi_phdr + library->dlpi_phnum; part++) {
+        if (part->p_type == PT_LOAD) runtime_size = part->p_vaddr + part->p_memsz;
+    }
+    return 1;
+}
+
+__attribute__((constructor)) static void find_runtime(void) {
+    dl_iterate_phdr(note_runtime, NULL);
+}
+
 // Waits for the next attempt if this one has found the lock taken.
 static bool contend(const void *lock, int attempt) {
     if (attempt != EBUSY) return false;
@@ -94,7 +114,7 @@ static int released(const void *lock, int result) {
 
 EXPORT int pthread_mutex_lock(pthread_mutex_t *lock) {
     if (!is_simulated()) return REAL(pthread_mutex_lock)(lock);
-    preempt(500);
+    if ((uintptr_t)__builtin_return_address(0) - runtime_start >= runtime_size) preempt(500);
     while (contend(lock, pthread_mutex_trylock(lock))) continue;
     return 0;
 }

@@ -190,7 +190,10 @@ struct Simulate: AsyncParsableCommand {
         }
         // Swift's handler for crashes would wait for threads that never get a turn.
         var variables = ["LD_PRELOAD": self.library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
-        (variables["SIMULATED_CORE"], variables["DQLITE_PLANTED_DEFECT"]) = (String(format: "%03d", core), defect)
+        // Swift would order each set by the address of its storage.
+        variables["SWIFT_DETERMINISTIC_HASHING"] = "1"
+        variables["SIMULATED_CORE"] = String(format: "%03d", core)
+        variables["DQLITE_PLANTED_DEFECT"] = defect
         let command = [Programs.current.torture, "simulated-seed", "\(seed)", directory, "\(self.duration ?? 0)"]
         let process = try ChildProcess(command, environment: variables)
         while process.isRunning, !Task.isCancelled { await pause(.milliseconds(30)) }
