@@ -7,6 +7,21 @@ import TortureChecks
 import UntidyPrograms
 
 /// The course of one seed: a cluster forms, suffers faults while clients use it, and must then recover.
+///
+/// Besides the checks of the torture test, a run fails in these cases:
+///
+/// - An acknowledged write is durable on fewer than two disks.
+/// - SQLite meets a malformed page, or an index that does not match its table.
+/// - No node has a good file of a database anymore.
+/// - A node has acknowledged a transaction for which its files have no space, or keeps a long log on a full disk.
+/// - A full disk ends a node that has started, or a node ends with an error although no call of its disk has just
+///   failed.
+/// - An error has no `Cause`, or any kind of call fails in any process once the cluster is whole again.
+/// - A restore point of the continuous backup differs from plain SQLite, its time selects another one, or a database
+///   loses its last state. A full backup location stays full, or all nodes stop without storing a write or saying so.
+/// - A process changes its data directory after it has given up the lock.
+/// - The cluster is not whole three minutes after the last fault. A run ends early instead, and says so, if a fault
+///   has damaged files beyond a limit of repairs: a full log, or a needed Raft snapshot before version 4.
 struct SimulatedRun: Sendable {
     /// The database with which the run checks that writes are durable.
     static let marks = "marks.db"

@@ -5,10 +5,18 @@ import TortureChecks
 ///
 /// Most seeds are dense: a few workloads meet many short faults of a few kinds. Some end with one ordeal. The others
 /// are long, and have all workloads, because only they reach the long timers.
+///
+/// | Of 24 consecutive seeds | Plan |
+/// | ---: | --- |
+/// | 7 | 20 seconds of short faults |
+/// | 4 | 30 seconds, also with faults that cost a replica, each when the cluster is whole. Two end with an ordeal. |
+/// | 12 | 8 seconds, and then one ordeal |
+/// | 1 | Up to 90 seconds of long faults, with all workloads and several ordeals |
 struct SimulationPlan: Sendable {
     enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger, programs }
 
-    /// Faults that do not end by themselves, or that need a whole cluster for several steps.
+    /// Faults that do not end by themselves, or that need a whole cluster for several steps, and an operator's
+    /// mistakes. The extensions of ``SimulatedRun`` describe each.
     enum Ordeal: CaseIterable {
         case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers, damagedMajority, otherMembers
         case clone, emptyLocation, move, foreignNode
