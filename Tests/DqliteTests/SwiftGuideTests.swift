@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 // swift-format-ignore
-/// Runs the examples of three pages. They are not formatted, because their lines must be those of the pages.
+/// Runs the examples of five pages. They are not formatted, because their lines must be those of the pages.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SwiftGuideTests {
     @Test func uniqueViolationIsCaught() async throws {
@@ -25,9 +25,9 @@ struct SwiftGuideTests {
         }
     }
 
-    @Test(arguments: ["docs/swift.md", "docs/transactions.md", "docs/values.md"])
-    func pageShowsOnlyExamplesOfThisFile(path: String) throws {
-        let page = try DocumentationPage(path)
+    @Test(arguments: ["swift", "transactions", "advanced-transactions", "values", "imported-data"])
+    func pageShowsOnlyExamplesOfThisFile(name: String) throws {
+        let page = try DocumentationPage("docs/\(name).md")
         #expect(Set(page.examples.map(\.language)).subtracting(["sql"]) == ["swift"])
         #expect(try page.examples(missingFrom: ["Tests/DqliteTests/SwiftGuideTests.swift"]) == [])
     }

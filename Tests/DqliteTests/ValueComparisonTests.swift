@@ -9,7 +9,7 @@ import Testing
 @Suite(.exclusive, .timeLimit(.minutes(3)))
 struct ValueComparisonTests {
     /// Each kind of values, with the operations that differ in a column, in an expression, in JSON, and between JSON
-    /// and a column. If you change a row, update "Differences from Swift" in docs/values.md.
+    /// and a column. If you change a row, update "Differences from Swift" in docs/comparisons.md.
     private static let known: [[String]] = [
         ["`Decimal` in a `TEXT` column", "sorting", "sorting", "", "`=`, `<`"],
         ["`Decimal` in a `TEXT` column, with more than 15 digits", "sorting", "`<`, sorting", "all", "`=`, `<`"],

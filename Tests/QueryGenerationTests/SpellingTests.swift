@@ -72,7 +72,7 @@ struct SpellingTests {
 
     @Test(arguments: operands)
     func eachSpellingIsRightRefusedOrListed(_ operand: Operand) async throws {
-        let listed = try DocumentationPage.table(after: "### Limits without the schema", in: "docs/values.md")
+        let listed = try DocumentationPage.table(after: "## Limits without the schema", in: "docs/comparisons.md")
         try await Items.with(view: operand.sql) { items in
             var (random, right) = (SeededRandom(seed: 2), 0)
             for spelling in Self.spellings + Self.arraySpellings {

@@ -4,7 +4,7 @@ CREATE TABLE bookmark (
     url TEXT NOT NULL UNIQUE,
     state TEXT NOT NULL DEFAULT 'unread' CHECK (state IN ('unread', 'read')),
     tags JSON NOT NULL DEFAULT '[]',
-    created DATETIME NOT NULL DEFAULT (unixepoch())
+    created DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP
 );
 CREATE INDEX bookmark_created ON bookmark (created);
 CREATE TABLE payment (bookmark INTEGER NOT NULL REFERENCES bookmark, day DATE NOT NULL, amount MONEY_TEXT NOT NULL);
