@@ -58,26 +58,6 @@ package enum ProcessFigures {
         return (try? file.write(contentsOf: Data("5".utf8))) != nil
     }
 
-    /// Returns the number of bytes that the system has written to disks for a process.
-    package static func bytesWritten(by process: pid_t) -> Int? {
-        guard let text = try? String(contentsOfFile: "/proc/\(process)/io", encoding: .utf8) else { return nil }
-        // Include the line break, so that this does not match cancelled_write_bytes.
-        return Self.number(after: "\nwrite_bytes:", in: text)
-    }
-
-    /// Returns the number of bytes that the system has written to disks for all child processes that have exited, and
-    /// for which this process has waited.
-    package static func bytesWrittenByEndedChildren() -> Int? {
-        #if canImport(Darwin)
-            return nil
-        #else
-            var usage = rusage()
-            guard getrusage(CInt(RUSAGE_CHILDREN.rawValue), &usage) == 0 else { return nil }
-            // The unit is blocks of 512 bytes; see task_io_get_oublock in Linux.
-            return usage.ru_oublock * 512
-        #endif
-    }
-
     private static func number(after name: String, in text: String) -> Int? {
         guard let range = text.range(of: name) else { return nil }
         return Int(text[range.upperBound...].drop { $0 == " " || $0 == "\t" }.prefix { $0.isNumber })

@@ -5,6 +5,6 @@ import ArgumentParser
 struct ClusterBenchmark: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster-benchmark", abstract: "Measure the speed and the resource use of clusters.",
-        subcommands: [FailoverCommand.self, CatchUpCommand.self, LargeDatabaseCommand.self, ReleaseCommand.self],
+        subcommands: [FailoverCommand.self, CatchUpCommand.self, ReleaseCommand.self],
         defaultSubcommand: FailoverCommand.self)
 }

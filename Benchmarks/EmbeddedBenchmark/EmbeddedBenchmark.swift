@@ -5,11 +5,11 @@ import Foundation
 import Logging
 import ServiceLifecycle
 
-/// Compares a database in the program's own process with a client over TCP, with plain SQLite, and with GRDB.
+/// Compares a database in the program's own process with a client over TCP, and with plain SQLite.
 ///
-///     embedded-benchmark [quick] [--grdb PROGRAM]
+///     embedded-benchmark [quick]
 ///     embedded-benchmark [quick] rows
-///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [feed] [jobs] [overload] [busy]
+///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [jobs] [overload] [busy]
 ///
 /// With `rows`, it only reads 100 rows, in process and in plain SQLite. With `live`, it runs the named parts of
 /// ``LiveBenchmark``, or all of them.
@@ -47,13 +47,7 @@ import ServiceLifecycle
         guard let address = database.status?.servers.first?.address else { return }
         let configuration = DqliteClientConfiguration(seeds: [address], database: "items")
         let allocations = try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
-            var subjects: [any Subject] = [self.subject("in process", database), self.subject("TCP", client), plain]
-            if let option = arguments.firstIndex(of: "--grdb"), option + 1 < arguments.count {
-                subjects.append(
-                    try ProgramSubject(
-                        name: "GRDB", program: arguments[option + 1],
-                        database: directory.appending(path: "grdb.db").path))
-            }
+            let subjects: [any Subject] = [self.subject("in process", database), self.subject("TCP", client), plain]
             try await self.compare(subjects, rounds: isQuick ? 1 : 5, time: .milliseconds(isQuick ? 100 : 400))
             return try await self.countAllocations(subjects)
         }

@@ -18,8 +18,6 @@ struct LiveBenchmark {
         case observers
         /// Inserts beside observers of the same table.
         case inboxes
-        /// Inserts with and without the subscribers of a feed.
-        case feed
         /// New jobs with and without failing ones.
         case jobs
         /// More transactions than the copies can run.
@@ -61,7 +59,6 @@ struct LiveBenchmark {
             case .latency: try await benchmark.compareLatency()
             case .observers: try await benchmark.compareInserts()
             case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
-            case .feed: try await FeedBenchmark(beside: [leader] + benchmark.followers).run(rounds)
             case .jobs: try await JobBenchmark(leader: leader).run(rounds)
             case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
             case .busy: try await BusyBenchmark(leader: leader, follower: benchmark.followers[0], rounds: rounds).run()

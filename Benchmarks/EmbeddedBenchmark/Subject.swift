@@ -47,33 +47,3 @@ struct OwnSubject: Subject {
         return Double(count) / (clock.now - began).inSeconds
     }
 }
-
-/// Another program that measures itself. `Benchmarks/GRDB` describes the format of its input and output.
-final class ProgramSubject: Subject {
-    private struct Failure: Error { var message: String }
-
-    let name: String
-    private let process = Process()
-    private let (input, output) = (Pipe(), Pipe())
-
-    init(name: String, program: String, database: String) throws {
-        self.name = name
-        self.process.executableURL = URL(filePath: program)
-        self.process.arguments = [database]
-        self.process.standardInput = self.input
-        self.process.standardOutput = self.output
-        try self.process.run()
-    }
-
-    // The program ends when its standard input does.
-    deinit { try? self.input.fileHandleForWriting.close() }
-
-    func rate(of operation: Operation, tasks: Int, time: Duration) async throws -> Double {
-        let milliseconds = Int(time / .milliseconds(1))
-        try self.input.fileHandleForWriting.write(
-            contentsOf: Data("\(operation.rawValue) \(tasks) \(milliseconds)\n".utf8))
-        let line = String(decoding: self.output.fileHandleForReading.availableData, as: UTF8.self)
-        guard let rate = Double(line.dropLast()) else { throw Failure(message: "\(self.name) has failed") }
-        return rate
-    }
-}

@@ -26,8 +26,6 @@ extension Field {
         self.isRepeated ? "[\(self.swiftElement)]" : self.isOptional ? "\(self.swiftElement)?" : self.swiftElement
     }
 
-    /// Whether the Swift type is String.
-    var isSwiftText: Bool { self.swiftElement == "String" }
     var isConstant: Bool { self.native?.constant != nil }
 
     /// Returns the name of the field for errors, in the form `Message.property`.

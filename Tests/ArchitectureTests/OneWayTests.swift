@@ -40,7 +40,7 @@ import Testing
                 "Backoff.swift", "Watchers.swift", "DqliteDatabase.swift",
                 "BackupSchedule.swift", "DqliteNode+Figures.swift", "Enrollment.swift", "Enrollment+Removal.swift",
                 "MemberChanges.swift", "MemberChanges+Watch.swift", "VersionRaiser.swift", "ReplicaWatch.swift",
-                "FileScan.swift", "NodeSecurity.swift", "Uploads.swift",
+                "FileScan.swift", "NodeSecurity.swift", "Uploads.swift", "Concerns.swift",
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(
             pattern: #"\.confirmFreshness\("#, example: "cluster.confirmFreshness(within: .zero) { _ in }",

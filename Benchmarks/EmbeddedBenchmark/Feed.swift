@@ -1,1 +1,0 @@
-../../Examples/Service/Sources/Service/Feed.swift
