@@ -39,7 +39,7 @@ struct Simulate: AsyncParsableCommand {
     @Option(help: "The simulated seconds with faults. With this option, no fault lasts.") var duration: Int?
     @Option(help: "The number of seeds that run at the same time.") var cores = ProcessInfo.processInfo
         .activeProcessorCount
-    @Flag(help: "Run each seed twice, and fail unless both runs are the same.") var twice = false
+    @Flag(help: "Run each seed again as in another clone, and fail unless both runs are the same.") var twice = false
     @Flag(help: "Print the faults and the messages of the nodes.") var trace = false
     @Flag(help: "Continue after a seed has failed.") var keepGoing = false
     @Option(help: "Plant this defect, which needs the trait PlantedDefects, and succeed only if a seed finds it.")
@@ -120,7 +120,7 @@ struct Simulate: AsyncParsableCommand {
         var (count, failures, total) = (0, 0, SeedResult())
         try await self.forEachSeed(upTo: limit) { seed, core in
             var result = try await self.run(seed, on: core)
-            if self.twice, try await self.run(seed, on: core) != result {
+            if self.twice, try await self.run(seed, on: core, movesHeap: true) != result {
                 result.violation = "the runs differ"
                 // The bit is ADDR_NO_RANDOMIZE.
                 let personality = try String(contentsOfFile: "/proc/self/personality", encoding: .utf8)
@@ -170,7 +170,10 @@ struct Simulate: AsyncParsableCommand {
         throw ExitCode.failure
     }
 
-    private func run(_ seed: UInt64, on core: Int, defect: String? = nil) async throws -> SeedResult {
+    /// - Parameter movesHeap: Whether the library gets a longer path, as in another clone.
+    private func run(
+        _ seed: UInt64, on core: Int, defect: String? = nil, movesHeap: Bool = false
+    ) async throws -> SeedResult {
         // The path has an effect on the run, so it changes only if the seed is running already, or was kept.
         let parent = FileManager.default.isWritableFile(atPath: "/dev/shm") ? "/dev/shm" : "/tmp"
         var directory = "\(parent)/dqlite-seed-\(seed)"
@@ -188,8 +191,9 @@ struct Simulate: AsyncParsableCommand {
                 try? FileManager.default.removeItem(atPath: directory)
             }
         }
+        let library = self.library.replacing("/", with: movesHeap ? "/././././././././" : "/")
         // Swift's handler for crashes would wait for threads that never get a turn.
-        var variables = ["LD_PRELOAD": self.library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
+        var variables = ["LD_PRELOAD": library, "SIMULATED_SEED": "\(seed)", "SWIFT_BACKTRACE": "enable=no"]
         // Swift would order each set by the address of its storage.
         variables["SWIFT_DETERMINISTIC_HASHING"] = "1"
         variables["SIMULATED_CORE"] = String(format: "%03d", core)
