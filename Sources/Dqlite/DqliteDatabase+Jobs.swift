@@ -26,6 +26,9 @@ extension DqliteDatabase {
     /// changes and its row is still due, it runs again at once, and alternates with the others after 16 runs. If the
     /// selected values stay the same for 16 runs, each further one waits for a quarter of a second.
     ///
+    /// **Return only if the row is done, and throw otherwise.** A job that records a failure and returns can run again
+    /// at once. A row that is still due after 16 runs in a row logs one warning.
+    ///
     /// A job's writes wait up to 10 minutes for the write lock, unless their options have a timeout, because a failed
     /// write would repeat the job. Outside a transaction, they also wait for disk space, and for a custom function or
     /// collation that the leader lacks. If a job still fails because the disk is full, the other rows wait for a

@@ -172,6 +172,20 @@ final class JobProgressTests: Sendable {
         }
     }
 
+    /// Each of two rows is done after some runs. The query selects `text`, but not `due`.
+    @Test(arguments: ["text = text || 'x'", "due = due - 1"], [(16, 0), (17, 2), (35, 2)])
+    func rowThatKeepsRunningLogsOneWarning(change: String, expected: (runs: Int, warnings: Int)) async throws {
+        let work = self.work { database, id, _ in
+            try await database.execute("UPDATE job SET \(unescaped: change) WHERE id = \(id)")
+            try await database.execute("DELETE FROM job WHERE length(text) - due = \(expected.runs)")
+        }
+        try await self.with(work) { _, database in
+            try await self.insert(2, text: "", into: database)
+            try await eventually { try await database.value("SELECT count(*) FROM job", as: Int.self) == 0 }
+            #expect(self.log.count("16 times in a row") == expected.warnings)
+        }
+    }
+
     @Test func rowThatReturnsDuringItsJobRunsAgainAtOnce() async throws {
         let work = self.work { database, _, _ in
             try await database.execute("DELETE FROM job")

@@ -68,6 +68,12 @@ package struct JobRunner<Job>: Sendable {
                 if !observer.wasRefreshed { secondLook = self.client.now + Self.clockStep }
                 let unchanged: Int = schedule.update(result.rows, limit: schedule.limit, at: self.client.now)
                 for _ in 0..<unchanged { self.report(.unchanged, nil, in: name) }
+                // Such a job may be catching up, so it does not count as failed.
+                for _ in 0..<schedule.newlyRepeatingRows {
+                    self.client.logger.warning(
+                        "A job has run 16 times in a row, and its row is still due; throw an error if it has failed",
+                        metadata: self.metadata(name))
+                }
                 if !exchange(&wasFull, with: schedule.isFull), wasFull {
                     self.client.logger.error(
                         "Too many jobs have failed; the jobs behind them wait", metadata: self.metadata(name))

@@ -31,6 +31,8 @@ struct JobSchedule {
         var finished: (effect: Effect, digest: Int)?
         /// The number of consecutive jobs that have made progress without changing the selected values.
         var repeats = 0
+        /// The number of consecutive jobs that have made progress and left the row due, whatever its values.
+        var runs = 0
 
         var isNew: Bool { self.retry == nil && self.finished == nil }
         /// Whether the query has to read past this row.
@@ -71,6 +73,8 @@ struct JobSchedule {
     private var hasRetried = false
     /// Whether a job has returned since the last result, so that only the next result can tell what became of its row.
     private(set) var hasFinishedRows = false
+    /// The number of rows that the last result has found still due after exactly ``longestStreak`` runs in a row.
+    private(set) var newlyRepeatingRows = 0
 
     /// The number of rows to read next. It doubles while rows fail, so that the cost of reading past the failed rows is
     /// proportional to their number.
@@ -98,6 +102,7 @@ struct JobSchedule {
             self.entries += waiting.prefix(self.capacity)
         }
         var unchanged = 0
+        self.newlyRepeatingRows = 0
         for position in result.indices {
             guard let (effect, digest) = self.entries[position].finished else { continue }
             self.entries[position].finished = nil
@@ -105,6 +110,8 @@ struct JobSchedule {
             // The job has succeeded if its own commit has changed the query's pages. It may also have asked another
             // program or task to change its row, so other values in the row count too.
             if effect == .progress || effect == .changesOfOthers && !isSame {
+                self.entries[position].runs += 1
+                if self.entries[position].runs == Self.longestStreak { self.newlyRepeatingRows += 1 }
                 // A row that keeps changing, but stays due, must let the others run.
                 self.streak += 1
                 self.entries[position].retry = self.streak >= Self.longestStreak ? Retry(due: now) : nil
@@ -188,6 +195,7 @@ struct JobSchedule {
         var retry: Retry = entry.retry ?? Retry(due: now)
         retry.due = now + TimeAmount(retry.backoff.nextPause())
         entry.retry = retry
+        entry.runs = 0
     }
 
     private static func capacity(forRowsLike rows: [DqliteRow]) -> Int {
