@@ -155,6 +155,30 @@ struct ClosureExecutorTests {
         }
     }
 
+    @Test func busyConnectionDelaysNoTransaction() async throws {
+        try await Route.socket.with { client, _ in
+            let (gate, blocked) = (Gate(), DispatchSemaphore(value: 0))
+            let writer = Task.detached {
+                defer { gate.open() }
+                await withCheckedContinuation { continuation in
+                    DispatchQueue.global().async {
+                        for _ in 0..<ClosureExecutor.maximumThreads { blocked.wait() }
+                        continuation.resume()
+                    }
+                }
+                try await client.write { try await $0.add(1) }
+            }
+            let hasPassed = try await client.withConnection { _ in
+                await self.blockAllThreads {
+                    blocked.signal()
+                    return gate.block()
+                }
+            }
+            #expect(hasPassed)
+            try await writer.value
+        }
+    }
+
     @Test(arguments: [Place.leader, .follower, .remote])
     func nodeEndsIdleTransactionWhileClosuresBlockAllThreads(place: Place) async throws {
         let configure: @Sendable (inout DqliteConfiguration) -> Void = {

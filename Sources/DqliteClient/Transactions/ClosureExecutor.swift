@@ -30,23 +30,29 @@ package final class ClosureExecutor: TaskExecutor {
     /// many threads, such child tasks were a tenth slower.
     package static let maximumThreads: Int = max(2, sysconf(CInt(_SC_NPROCESSORS_ONLN)))
 
-    /// The executor of all clients, or `nil` if the system could not create its first thread.
-    private static let shared: ClosureExecutor? = {
-        let executor = ClosureExecutor()
-        return startThread { executor.work() } ? executor : nil
-    }()
+    /// The executor of all clients' transactions.
+    static let forTransactions = ClosureExecutor.start()
+    /// The closures of `withConnection` often hold no lock, so their computing must not delay transactions.
+    static let forConnections = ClosureExecutor.start()
     /// Has a value only on the executor's threads.
     private static let current = ThreadSpecificVariable<ClosureExecutor>()
 
     private let state = Monitor(State())
 
-    /// Runs `body` and its child tasks on this executor, unless the task already prefers one. `body` stays on the
+    /// Returns `nil` if the system cannot create the first thread.
+    private static func start() -> ClosureExecutor? {
+        let executor = ClosureExecutor()
+        return startThread { executor.work() } ? executor : nil
+    }
+
+    /// Runs `body` and its child tasks on an executor, unless the task already prefers one. `body` stays on the
     /// caller's actor (rule 82).
     static func run<Value>(
-        isolation: isolated (any Actor)? = #isolation, _ body: () async throws -> Value
+        on executor: ClosureExecutor? = forTransactions, isolation: isolated (any Actor)? = #isolation,
+        _ body: () async throws -> Value
     ) async throws -> Value {
         guard withUnsafeCurrentTask(body: { $0?.unownedTaskExecutor == nil }) else { return try await body() }
-        let result: Result<Value, any Error> = await withTaskExecutorPreference(self.shared) {
+        let result: Result<Value, any Error> = await withTaskExecutorPreference(executor) {
             _ = isolation
             return await Result.of(body)
         }
