@@ -53,6 +53,8 @@ struct QueryAnalyzer {
         for warning in forms.warnings { diagnostics.warning(query.sql.file, warning.offset, warning.message) }
         let traced = try TracedStatement(function, of: query, in: plain)
         try self.checkValues(of: traced, &function, checksForms: constant == nil, &diagnostics)
+        function.splitting = RowSplitting(query, in: self.indexed.database)
+        for index in function.overloads.indices { function.overloads[index].splitting = function.splitting }
         // Only the client can keep the results of such a function, because it sees how the program's types are stored.
         func decide(_ function: inout QueryFunction, _ forms: ParameterForms) {
             function.isFinal =

@@ -82,6 +82,13 @@ struct QueryFunction: Sendable {
     var isFinal = true
     /// Whether the statement changes a view, for which SQLite counts no rows.
     var changesView = false
+    /// Whether the rows may go into several statements, or `nil` if the statement repeats none.
+    var splitting: RowSplitting?
+
+    /// Returns the index of the parameter from which a bound value comes, which can be one of ``otherForms``.
+    func source(of value: Int) -> Int {
+        value < self.parameters.count ? value : self.otherForms[value - self.parameters.count].parameter
+    }
 
     /// The names in the types of the parameters, and of the columns whose struct is not written elsewhere.
     var typeNames: [String] {

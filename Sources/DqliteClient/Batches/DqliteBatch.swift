@@ -27,7 +27,8 @@ import Synchronization
 /// }
 /// ```
 /// Inside a transaction, a batch is a savepoint. Outside one, it cannot create TEMP objects or change PRAGMA settings.
-/// With the dqlite encoding, the client sends the statements one by one, so a batch saves no round trips.
+/// With the dqlite encoding, the client sends the statements one by one, so a batch saves no round trips. It does
+/// the same if a generated INSERT has to split its rows.
 ///
 /// A batch has at most 10,000 statements, and their rows have at most 16 MiB together. Read large results with a query
 /// instead, because a batch always takes the write lock, and its rows go into the replicated log.
@@ -72,6 +73,10 @@ public struct DqliteBatch: Sendable {
         self.snapshot?.noteWrite()
         return DqliteBatchStatement(index: self.elements.count - 1, element: element) { $0 }
     }
+
+    /// Whether a statement has too many rows for one. The client then runs the statements one by one, because only it
+    /// can compare the sum of the parts with `requiringChanges`.
+    var needsSplit: Bool { self.elements.contains(where: \.query.needsSplit) }
 
     /// A query that represents the whole batch where the client needs a single statement. It has the SQL of the first
     /// one.

@@ -21,6 +21,7 @@ extension DqliteClient {
     private func deliver(
         _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
+        if batch.needsSplit, batch.reads == nil { return try await self.imitate(batch, options, file, line) }
         let delivery: Delivery
         do throws(DqliteError) {
             delivery = try await self.attempt(batch.summary, options, file, line) {

@@ -7,6 +7,9 @@ extension DqliteConnection {
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
+        if batch.needsSplit {
+            return try await self.receiverOfParts(in: nil, file, line).imitate(batch, options, file, line)
+        }
         guard self.opened.has(.atomicBatch) else { return try await self.imitate(batch, options, file, line) }
         return try await self.execute(batch, options: options, in: nil, file: file, line: line)
     }
@@ -47,7 +50,7 @@ extension DqliteTransaction {
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
-        guard self.connection.opened.has(.atomicBatch) else {
+        guard self.connection.opened.has(.atomicBatch), !batch.needsSplit else {
             return try await self.imitate(batch, options, file, line)
         }
         return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)

@@ -32,23 +32,16 @@ extension DqliteQueryable {
         _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         let outcome = self is DqliteTransaction ? DqliteError.Outcome.unknown : .committed
-        do {
-            return try await self.withTransaction(
-                .immediate, retry: .ifNotCommitted, options: options, file: file, line: line
-            ) { transaction in
-                var outputs: [DqliteBatchOutput] = []
-                for element in batch.elements {
-                    do throws(DqliteError) {
-                        outputs.append(try await transaction.run(element, at: outputs.count, options, outcome))
-                    } catch {
-                        throw batch.located(error.with(failedStatement: outputs.count))
-                    }
+        return try await self.allOrNothing(options, file, line) { transaction in
+            var outputs: [DqliteBatchOutput] = []
+            for element in batch.elements {
+                do throws(DqliteError) {
+                    outputs.append(try await transaction.run(element, at: outputs.count, options, outcome))
+                } catch {
+                    throw batch.located(error.with(failedStatement: outputs.count))
                 }
-                return DqliteBatchResults(outputs: outputs)
             }
-        } catch {
-            throw error as? DqliteError
-                ?? DqliteError(.transactionEnded, outcome: .unknown, underlyingError: error, file: file, line: line)
+            return DqliteBatchResults(outputs: outputs)
         }
     }
 }
@@ -68,18 +61,14 @@ extension DqliteTransaction {
             throw DqliteError(
                 .invalidQuery, reason: "each element of a batch is one statement, and does not control transactions")
         }
-        let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
-        var rows: [DqliteRow] = []
-        // C dqlite cannot run every write as a query.
-        if Self.changingWords.contains(word), !SQLText.contains("RETURNING", in: query.sql) {
-            try await self.execute(query, options: options)
+        var (rows, result) = ([DqliteRow](), DqliteExecuteResult(lastInsertRowID: 0, changes: 0))
+        if let parts = RowParts(query) {
+            for part in try await self.statements(of: parts, options, element.file, element.line) {
+                try await self.run(part, beginningWith: word, options, addingTo: &rows, &result)
+            }
         } else {
-            rows = try await self.query(query, options: options).collect()
+            try await self.run(query, beginningWith: word, options, addingTo: &rows, &result)
         }
-        let counts = try await self.query(
-            "SELECT changes() * (total_changes() > \(before)), last_insert_rowid()", options: options
-        ).decode((Int64, Int64).self).collect()
-        let result = DqliteExecuteResult(lastInsertRowID: counts.first?.1 ?? 0, changes: counts.first?.0 ?? 0)
         if let required, Int64(required) != result.changes {
             throw DqliteError(
                 .unexpectedChanges,
@@ -87,5 +76,23 @@ extension DqliteTransaction {
             )
         }
         return DqliteBatchOutput(result: result, rows: rows, element: element, outcome: outcome)
+    }
+
+    private func run(
+        _ query: DqliteQuery, beginningWith word: String, _ options: DqliteCallOptions,
+        addingTo rows: inout [DqliteRow], _ result: inout DqliteExecuteResult
+    ) async throws(DqliteError) {
+        let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
+        // C dqlite cannot run every write as a query.
+        if Self.changingWords.contains(word), !SQLText.contains("RETURNING", in: query.sql) {
+            try await self.execute(query, options: options)
+        } else {
+            rows += try await self.query(query, options: options).collect()
+        }
+        let counts = try await self.query(
+            "SELECT changes() * (total_changes() > \(before)), last_insert_rowid()", options: options
+        ).decode((Int64, Int64).self).collect()
+        result.changes += counts.first?.0 ?? 0
+        result.lastInsertRowID = counts.first?.1 ?? 0
     }
 }

@@ -159,7 +159,8 @@ public final class DqliteClient: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.call(.query, sql: query.sql, writes: !query.onlyReads, options, file, line) {
+        if let parts = RowParts(query) { return try await self.query(parts, options, file, line) }
+        return try await self.call(.query, sql: query.sql, writes: !query.onlyReads, options, file, line) {
             options async throws(DqliteError) -> DqliteRowSequence in
             let consistency = options.readConsistency ?? self.readConsistency
             if !options.includesDeclaredTypes, let result = self.read(query, options, consistency) {
@@ -194,6 +195,7 @@ public final class DqliteClient: DqliteQueryable {
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
+        if let parts = RowParts(query) { return try await self.execute(parts, options, file, line) }
         let run: WorkerRun? = WorkerRun.current(for: self)
         let result = try await self.call(.execute, sql: query.sql, writes: true, options, file, line) {
             options async throws(DqliteError) in

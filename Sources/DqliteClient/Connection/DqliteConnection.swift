@@ -273,7 +273,11 @@ public final class DqliteConnection: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?,
         lease: MemberConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.run(.query, query, in: transaction, options, file, line) { requester async throws(DqliteError) in
+        if let parts = RowParts(query) {
+            return try await self.receiverOfParts(in: transaction, file, line).query(parts, options, file, line)
+        }
+        return try await self.run(.query, query, in: transaction, options, file, line) {
+            requester async throws(DqliteError) in
             try self.checkOpen()
             let (sql, parameters) = try query.protocolForm(options, self.configuration)
             let message = QuerySQLRequest(databaseID: UInt64(self.databaseID), sql: sql, parameters: parameters)
@@ -288,6 +292,9 @@ public final class DqliteConnection: DqliteQueryable {
     func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
+        if let parts = RowParts(query) {
+            return try await self.receiverOfParts(in: transaction, file, line).execute(parts, options, file, line)
+        }
         let response = try await self.run(.execute, query, in: transaction, options, file, line) {
             requester async throws(DqliteError) in try await self.send(query, with: requester, options: options)
         }

@@ -18,13 +18,19 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     public typealias Element = DqliteRow
     public typealias Failure = DqliteError
 
+    /// A finished write that has returned the rows.
+    fileprivate struct Write {
+        /// The open transaction of the write, or `nil` if it is committed.
+        let transaction: TransactionState?
+    }
+
     private enum Source {
         /// The rows arrive in parts.
         case stream(RowSource)
         /// All rows are in memory.
         case local(RowMemory)
         /// All rows have arrived.
-        case collected([DqliteRow])
+        case collected([DqliteRow], Write?)
     }
 
     /// The columns of the result.
@@ -46,7 +52,13 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
 
     init(columns: DqliteColumns, rows: [DqliteRow]) {
         self.columns = columns
-        self.source = .collected(rows)
+        self.source = .collected(rows, nil)
+    }
+
+    /// Creates the result of a write. Without a transaction, the write is committed.
+    init(columns: DqliteColumns, rows: [DqliteRow], writtenIn transaction: TransactionState?) {
+        self.columns = columns
+        self.source = .collected(rows, Write(transaction: transaction))
     }
 
     /// Calls `body` once, with the error if the query fails, when no further rows will arrive. Call this before the
@@ -72,6 +84,7 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         /// The rows if all of them are in memory.
         fileprivate var local: RowMemory.Iterator?
         fileprivate var collected: IndexingIterator<[DqliteRow]>?
+        fileprivate var write: Write?
 
         /// Returns the next row, or `nil` at the end.
         ///
@@ -104,10 +117,15 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         func nextReceived() async throws(DqliteError) -> DqliteRow? { try await self.stream?.next() }
 
         /// The outcome to report if an error occurs after the first rows have arrived.
-        var outcome: DqliteError.Outcome { self.stream?.outcome ?? .notCommitted }
+        var outcome: DqliteError.Outcome {
+            if let write { return write.transaction == nil ? .committed : .unknown }
+            return self.stream?.outcome ?? .notCommitted
+        }
 
         /// Returns the same error, marked as an error of the statement's transaction, if any.
-        func within(_ error: DqliteError) -> DqliteError { self.stream?.within(error) ?? error }
+        func within(_ error: DqliteError) -> DqliteError {
+            self.stream?.within(error) ?? error.within(self.write?.transaction)
+        }
 
         /// Decodes a row, and converts the error.
         @inlinable
@@ -131,13 +149,13 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         switch self.source {
         case .stream(let source): AsyncIterator(stream: source.makeIterator())
         case .local(let rows): AsyncIterator(local: rows.makeIterator())
-        case .collected(let rows): AsyncIterator(collected: rows.makeIterator())
+        case .collected(let rows, let write): AsyncIterator(collected: rows.makeIterator(), write: write)
         }
     }
 
     /// Returns all rows as an array.
     public func collect() async throws(DqliteError) -> [DqliteRow] {
-        if case .collected(let rows) = self.source { return rows }
+        if case .collected(let rows, _) = self.source { return rows }
         return try await self.collectWithDigest().rows
     }
 

@@ -60,7 +60,7 @@ extension DqliteClient {
         _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteBatchResults? {
         let count = batch.elements.count + (batch.reads?.count ?? 0)
-        guard count <= Self.maximumStatements else { return nil }
+        guard count <= Self.maximumStatements, !batch.needsSplit else { return nil }
         guard count > 0 else { return DqliteBatchResults(outputs: []) }
         do throws(DqliteError) {
             return try await self.execute(batch, options: options, file: file, line: line)

@@ -93,41 +93,25 @@ extension DqliteTransaction {
     private func insert<Rows: Collection>(
         _ rows: Rows, into table: String, _ columns: [String], _ options: DqliteCallOptions, _ file: String,
         _ line: Int,
-        bind: (inout DqliteBindings, Rows.Element) -> Void
+        bind: @escaping (inout DqliteBindings, Rows.Element) -> Void
     ) async throws(DqliteError) {
         func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
         let head = "INSERT INTO \(quoted(table)) (\(columns.map(quoted).joined(separator: ", "))) "
         let group = "(" + Array(repeating: "?", count: columns.count).joined(separator: ", ") + ")"
-        var maximum = 32_766
-        if self.connection.link.encoding == .dqlite, rows.count * columns.count > 255 {
-            let probe = DqliteQuery(unsafeSQL: head, isReadOnly: true)
-            _ = try await self.connection.run(nil, probe, in: self, options, file, line) {
-                requester async throws(DqliteError) in
-                if try await !requester.nodeReadsRevisions() { maximum = 255 }
-                return EmptyResponse()
-            }
-        }
-        // SQLite compiles long statements slowly.
-        let size = max(1, min(500, maximum / max(1, columns.count)))
+        var maximum: Int = RowParts.maximumParameters
+        if rows.count * columns.count > 255 { maximum = try await self.maximumParameters(options, file, line) }
+        let size: Int = RowParts.rowsPerStatement(parameters: maximum, valuesPerRow: columns.count)
         func insert(in transaction: DqliteTransaction) async throws(DqliteError) {
-            var queries: [DqliteQuery] = []
-            var rest = rows[...]
-            while !rest.isEmpty {
+            let parts = sequence(state: rows[...]) { (rest: inout Rows.SubSequence) -> DqliteQuery? in
+                guard !rest.isEmpty else { return nil }
                 var query = DqliteQuery(unsafeSQL: head)
                 query.append(rows: rest.prefix(size), group, ifEmpty: "", bind: bind)
-                queries.append(query)
                 rest = rest.dropFirst(size)
-                // Send some statements before building the next ones, so that not all rows are in memory twice.
-                guard queries.count == 16 || rest.isEmpty else { continue }
-                try await transaction.pipeline(queries, options: options, file: file, line: line)
-                queries.removeAll(keepingCapacity: true)
+                return query
             }
+            try await transaction.execute(parts: parts, options, file, line)
         }
         guard rows.count > size, self.snapshot == nil else { return try await insert(in: self) }
-        do {
-            try await self.nest(options, file, line) { try await insert(in: $0) }
-        } catch {
-            throw error as? DqliteError ?? DqliteError(.transactionEnded, underlyingError: error)
-        }
+        try await self.allOrNothing(options, file, line) { try await insert(in: $0) }
     }
 }

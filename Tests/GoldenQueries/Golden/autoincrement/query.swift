@@ -127,6 +127,7 @@ extension DqliteQueryable {
             bindings.append(row.due)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -144,6 +145,7 @@ extension DqliteQueryable {
             bindings.append(row.due)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -229,6 +231,7 @@ extension DqliteBatch {
             bindings.append(row.due)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -20,6 +20,7 @@ extension DqliteQueryable {
         }
         query.sql += " RETURNING id"
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -38,6 +39,7 @@ extension DqliteBatch {
         }
         query.sql += " RETURNING id"
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -14,6 +14,7 @@ extension DqliteQueryable {
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -31,6 +32,7 @@ extension DqliteBatch {
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -15,6 +15,7 @@ extension DqliteQueryable {
         }
         query.sql += " ON CONFLICT DO NOTHING"
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -32,6 +33,7 @@ extension DqliteBatch {
         }
         query.sql += " ON CONFLICT DO NOTHING"
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -16,6 +16,7 @@ extension DqliteQueryable {
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -35,6 +36,7 @@ extension DqliteBatch {
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

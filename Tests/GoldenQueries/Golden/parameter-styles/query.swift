@@ -226,6 +226,7 @@ extension DqliteQueryable {
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -246,6 +247,7 @@ extension DqliteQueryable {
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(parameter3)
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -429,6 +431,7 @@ extension DqliteBatch {
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

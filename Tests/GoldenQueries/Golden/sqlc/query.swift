@@ -159,6 +159,7 @@ extension DqliteQueryable {
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -256,6 +257,7 @@ extension DqliteBatch {
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
+        query.allowSplitting()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
