@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import QueryGeneration
 
 /// Tests which functions with `-- values: many` may split their rows.
-@Suite struct RowSplittingTests {
+@Suite(.exclusive) struct RowSplittingTests {
     private static let plain = "CREATE TABLE t (id INTEGER PRIMARY KEY, a INTEGER UNIQUE, b TEXT);"
     private static let child = plain + "CREATE TABLE c (t INTEGER REFERENCES t ON UPDATE CASCADE);"
     private static let insert = "INSERT INTO t (a) VALUES (:a)"
