@@ -321,7 +321,7 @@ public final class DqliteClient: DqliteQueryable {
         defer { withExtendedLifetime(session) {} }
         self.readers.writes.beginSession(in: self.configuration.database)
         defer { self.readers.writes.endSession(in: self.configuration.database) }
-        return try await ClosureExecutor.run {
+        return try await ClosureExecutor.run(on: .forConnections) {
             let result = await CallSemaphore.holding { try await body(session.connection) }
             if case .failure(let error as DqliteError) = result { self.noteLeadership(error, session.leader) }
             return try await session.connection.close(after: result, file, line)

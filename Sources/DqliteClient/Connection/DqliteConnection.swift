@@ -189,7 +189,7 @@ public final class DqliteConnection: DqliteQueryable {
         let connection = try await Self.connect(
             to: address, database: database, configuration: configuration, eventLoopGroup: eventLoopGroup,
             logger: logger, file: file, line: line)
-        return try await ClosureExecutor.run {
+        return try await ClosureExecutor.run(on: .forConnections) {
             let result = await Result.of { try await body(connection) }
             return try await connection.close(after: result, file, line)
         }
