@@ -83,6 +83,16 @@ def check_cookie(page: Page, copies: list[Copy]) -> None:
     print("A client reads its own writes on another copy.")
 
 
+def check_filters(page: Page, copy: Copy) -> None:
+    cookie = page.add(copy, "last")
+    before = "before=2026-01-01T00:03:00Z"
+    for query, urls in {before: page.urls[-2:], "url=last": ["last"], f"url=last&{before}": []}.items():
+        reply = copy.request("GET", f"/bookmarks?{query}", cookie=cookie)
+        assert [bookmark["url"] for bookmark in json.loads(reply.body)] == urls, reply
+    assert copy.request("GET", "/bookmarks?before=soon").status == 400
+    print("The list has optional filters.")
+
+
 def check_markup(page: Page, copy: Copy) -> None:
     for url in UNSAFE:
         page.add(copy, url)
@@ -109,6 +119,7 @@ def check(page: Page, copies: list[Copy]) -> None:
     page.browser.get(f"http://127.0.0.1:{shown.port}/")
     page.wait_until_current()
     check_cookie(page, copies)
+    check_filters(page, copies[0])
     check_client_leaves(shown)
 
     page.browser.execute_script("""

@@ -10,7 +10,11 @@ import Testing
 struct ReadGuideTests {
     @Test func pageShowsOnlyExamplesOfTheTests() throws {
         let page = try DocumentationPage("docs/reads.md")
-        let files: [String] = ["ReadGuideTests", "FeedTests", "PageCursorTests"].map { "Tests/DqliteTests/\($0).swift" }
+        let files: [String] = [
+            "Tests/DqliteTests/ReadGuideTests.swift", "Tests/DqliteTests/FeedTests.swift",
+            "Tests/QueryPluginTests/OptionalFilterTests.swift", "Tests/QueryPluginTests/Queries/Posts.sql",
+            "Tests/QueryPluginTests/Migrations/0005_create_post.sql",
+        ]
         #expect(try page.examples(missingFrom: files) == [])
     }
 

@@ -32,6 +32,10 @@ struct QueryGuideTests {
             #expect(id == BookmarkID(rawValue: 1))
             #expect(recent.map(\.id) == [id] && recent.map(\.url) == [url])
             #expect(try await database.recentBookmarks(since: .now + 60).collect() == [])
+
+            let urls = try await database.findBookmarks(since: yesterday, ids: nil).collect()
+
+            #expect(urls == [url])
             let today = try #require(DqliteDay("2026-11-22"))
             let price = try #require(Decimal(string: "1.123456789012345678"))
 

@@ -52,7 +52,8 @@ struct FunctionCode {
     var signature: [String] {
         let values = self.parameters.filter { $0.kind != .row }.map { parameter in
             let type = parameter.type.spelled
-            return "\(SwiftName.escaped(parameter.name)): \(parameter.kind == .list ? "[\(type)]" : type)"
+            let list: String = parameter.isOptionalList ? "[\(type)]?" : "[\(type)]"
+            return "\(SwiftName.escaped(parameter.name)): \(parameter.kind == .list ? list : type)"
         }
         return self.rowParameters.isEmpty ? values : ["_ \(self.free("rows")): [\(self.rowTuple)]"] + values
     }
@@ -135,11 +136,44 @@ struct FunctionCode {
     }
 
     func writeQuery(_ query: String, _ file: inout SwiftFile) {
+        if self.function.parts.isEmpty { self.write(self.function.pieces, isFirst: true, query, &file) }
+        for (index, part) in self.function.parts.enumerated() {
+            guard !part.switches.isEmpty else {
+                self.write(part.pieces, isFirst: index == 0, query, &file)
+                continue
+            }
+            file.line("if \(part.switches.map { self.condition($0, for: part) }.joined(separator: ", ")) {")
+            file.indented { self.write(part.pieces, isFirst: false, query, &$0) }
+            file.block("} else") { $0.line("\(query).sql += \(SwiftFile.quoted(OptionalFilters.omitted))") }
+        }
+        if self.function.isFinal, !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
+        switch self.function.splitting {
+        case .allowed: file.line("\(query).allowSplitting()")
+        case .refused(let reason):
+            file.line("\(query).refuseSplitting(")
+            file.indented { $0.line("because: \(SwiftFile.quoted(reason)))") }
+        case nil: break
+        }
+        guard self.function.rowType != nil else { return }
+        file.list("\(query).columnOrder = [", self.function.columnOrder.map(\.description), "]")
+    }
+
+    /// Returns the condition that a parameter of a filter is set. It unwraps a list that the filter binds.
+    private func condition(_ index: Int, for filter: OptionalFilters.Part) -> String {
+        let parameter: QueryFunction.Parameter = self.function.parameters[index]
+        let name: String = SwiftName.escaped(parameter.name)
+        guard parameter.isOptionalList else { return "!DqliteQuery.isNull(\(parameter.type.wrapping(name)))" }
+        let values: [Int] = RewriteCheck.sent(filter.pieces).map { Array($0.values.values) } ?? []
+        return values.contains { self.function.source(of: $0) == index } ? "let \(name)" : "\(name) != nil"
+    }
+
+    /// - Parameter isFirst: Whether the pieces begin the statement.
+    private func write(_ pieces: [QueryFunction.Piece], isFirst: Bool, _ query: String, _ file: inout SwiftFile) {
         let keyword = self.function.parameters.isEmpty && self.function.rowType == nil ? "let" : "var"
-        for (index, piece) in self.function.pieces.enumerated() {
+        for (index, piece) in pieces.enumerated() {
             switch piece {
             case .text(let text, let parameters):
-                if index == 0 {
+                if isFirst, index == 0 {
                     file.call(
                         "\(keyword) \(query) = DqliteQuery(", "unsafeSQL: ", text,
                         ", isReadOnly: \(self.function.isReadOnly))")
@@ -167,16 +201,6 @@ struct FunctionCode {
                 file.line("}")
             }
         }
-        if self.function.isFinal, !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
-        switch self.function.splitting {
-        case .allowed: file.line("\(query).allowSplitting()")
-        case .refused(let reason):
-            file.line("\(query).refuseSplitting(")
-            file.indented { $0.line("because: \(SwiftFile.quoted(reason)))") }
-        case nil: break
-        }
-        guard self.function.rowType != nil else { return }
-        file.list("\(query).columnOrder = [", self.function.columnOrder.map(\.description), "]")
     }
 
     /// Returns the argument of `append` for a parameter, or for one of ``QueryFunction/otherForms``.

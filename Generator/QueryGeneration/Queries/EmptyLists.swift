@@ -12,7 +12,11 @@ struct EmptyLists {
         let lists = self.parameters.list.indices.filter { self.parameters.list[$0].kind == .list }
         let choices = lists.map { [$0] } + (lists.count > 1 ? [lists] : [])
         return choices.reduce(into: []) { columns, empty in
-            let text = self.sql.numbered { self.omitted.contains($0) || empty.contains(self.sql.values[$0] ?? -1) }
+            let text = self.sql.numbered { token in
+                self.omitted.contains(token)
+                    || empty.contains(self.sql.values[token] ?? -1)
+                        && FilterTerms.lengthOfNullTest(at: token, in: self.sql.sql) == nil
+            }
             let analysis = try? StatementAnalysis(text, in: database, schema, defaults)
             columns.formUnion(analysis?.nullableColumns(parameters: self.parameters.fields) ?? [])
         }

@@ -133,11 +133,10 @@ struct ParameterForms {
 
     // MARK: SQL
 
-    /// The SQL that the function sends, with one repeated row.
-    var sentText: String {
-        var function = self.function
-        self.apply(to: &function)
-        return function.pieces.map { piece in
+    /// Returns the SQL that the function sends for some pieces, with one repeated row.
+    func sentText(of pieces: [QueryFunction.Piece]) -> String {
+        let function = self.function
+        return pieces.map { piece in
             switch piece {
             case .text(let text, _): text
             case .rows(let row, _, _): "VALUES " + row

@@ -61,9 +61,12 @@ struct ParameterTypes {
             self.list.append(.init(name: name, type, isOptional: isOptional, kind: kind, position: position))
             self.list[index].isAnnotated = annotation != nil
             self.list[index].hasColumn = use.column != nil
+            let isOptionalList: Bool = kind == .list && tokens.contains(where: self.isBeforeIsNull)
+            self.list[index].isOptionalList = isOptionalList
+            if isOptionalList { self.released = nil }
             self.fields.append(
                 Relation.Field(
-                    classes: isOptional || type.includesNull ? type.classes | .null : type.classes,
+                    classes: isOptional || isOptionalList || type.includesNull ? type.classes | .null : type.classes,
                     origin: use.column.map(Origin.column) ?? .unknown))
             self.arguments.append(Relation.Field(classes: type.boundClasses | .null))
             if let column = use.column {
@@ -127,8 +130,13 @@ struct ParameterTypes {
             && !self.sql.text(token).hasPrefix("?") && self.macro(token) ?? .slice == .slice
     }
 
+    private func isBeforeIsNull(_ token: Int) -> Bool { FilterTerms.lengthOfNullTest(at: token, in: self.sql) != nil }
+
     private func kind(_ tokens: [Int], _ name: String) throws(Mistake) -> QueryFunction.Parameter.Kind {
         let group = self.valuesGroup ?? 0..<0
+        // ``OptionalFilters`` checks later that each `IS NULL` of a list belongs to a filter.
+        let isList: Bool = tokens.contains(where: self.isList) && !tokens.contains(where: group.contains)
+        let tokens: [Int] = tokens.filter { !isList || !self.isBeforeIsNull($0) }
         if let slice = tokens.first(where: { self.macro($0) == .slice && (!self.isList($0) || group.contains($0)) }) {
             throw Mistake(
                 self.sql.offset(slice), "the list \(name) must stand alone in IN (…), outside of repeated values")

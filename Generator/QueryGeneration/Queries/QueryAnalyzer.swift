@@ -56,23 +56,53 @@ struct QueryAnalyzer {
         function.splitting = RowSplitting(query, in: self.indexed.database)
         for index in function.overloads.indices { function.overloads[index].splitting = function.splitting }
         // Only the client can keep the results of such a function, because it sees how the program's types are stored.
-        func decide(_ function: inout QueryFunction, _ forms: ParameterForms) {
+        func decide(_ function: inout QueryFunction, _ forms: ParameterForms) throws(Mistake) {
             function.isFinal =
                 self.defaults >= .third || query.keepsComparisons || constant == nil && !forms.isUndecided
             if function.isFinal { forms.apply(to: &function) }
+            function.parts = try OptionalFilters.parts(of: function, query, in: self.indexed.database)
         }
-        decide(&function, forms)
+        try decide(&function, forms)
         for (index, overload) in function.overloads.enumerated() {
-            decide(&function.overloads[index], ParameterForms(overload, of: query, in: plain))
+            try decide(&function.overloads[index], ParameterForms(overload, of: query, in: plain))
         }
-        guard !query.allowsScan else { return (function, traced.flow) }
-        let plan = try inference.located(query) { () throws(SQLError) in
-            try QueryPlan(forms.sentText, sql: query.sql, in: self.indexed.database, self.schema)
-        }
-        if let (offset, message) = plan.warning {
-            diagnostics.warning(query.sql.file, offset, message + forms.adviceForPlan)
-        }
+        if !query.allowsScan { try self.checkPlans(of: function, forms, inference, &diagnostics) }
         return (function, traced.flow)
+    }
+
+    /// Warns if the statement is slow. One with optional filters is judged with each of them alone.
+    private func checkPlans(
+        of function: QueryFunction, _ forms: ParameterForms, _ inference: FunctionInference,
+        _ diagnostics: inout Diagnostics
+    ) throws(Mistake) {
+        let query: Query = forms.query
+        var sent: QueryFunction = function
+        if !sent.isFinal, forms.hasChanged {
+            // The client will adapt the comparisons.
+            forms.apply(to: &sent)
+            sent.parts = try OptionalFilters.parts(of: sent, query, in: self.indexed.database)
+        }
+        let filters: [Int] = sent.parts.indices.filter { !sent.parts[$0].switches.isEmpty }
+        var warnings: [(offset: Int, message: String, filters: [String])] = []
+        let choices: [Int?] = filters.isEmpty ? [nil] : filters
+        for filter in choices {
+            let pieces: [QueryFunction.Piece] =
+                filter == nil ? sent.pieces : OptionalFilters.pieces(of: sent.parts) { $0 == filter }
+            let plan = try inference.located(query) { () throws(SQLError) in
+                try QueryPlan(forms.sentText(of: pieces), sql: query.sql, in: self.indexed.database, self.schema)
+            }
+            guard let (offset, message) = plan.warning else { continue }
+            let names: [String] = filter.map { [sent.parameters[sent.parts[$0].switches[0]].name] } ?? []
+            if let same = warnings.firstIndex(where: { $0.message == message }) {
+                if !warnings[same].filters.contains(names[0]) { warnings[same].filters += names }
+            } else {
+                warnings.append((offset, message, names))
+            }
+        }
+        for (offset, message, names) in warnings {
+            let condition: String = names.isEmpty ? "" : "with only the filter \(names.joined(separator: " or ")), "
+            diagnostics.warning(query.sql.file, offset, condition + message + forms.adviceForPlan)
+        }
     }
 
     /// Marks the parameters that are a `DqliteMoney`. Each can show that another one is too.

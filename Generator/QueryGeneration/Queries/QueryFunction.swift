@@ -21,6 +21,8 @@ struct QueryFunction: Sendable {
         var isAnnotated = false
         /// Whether the type is that of a column which the parameter is compared with or stored in.
         var hasColumn = false
+        /// Whether a list itself can be `nil`. ``type`` describes its elements.
+        var isOptionalList = false
 
         init(name: String, _ type: SwiftType, isOptional: Bool, kind: Kind, position: Int) {
             self.name = name
@@ -74,7 +76,10 @@ struct QueryFunction: Sendable {
     var sharesRowType = false
     /// The index of the column for each property of a table's struct, or an empty array if they are in order.
     var columnOrder: [Int] = []
+    /// The whole statement, with both sides of each optional filter.
     var pieces: [Piece]
+    /// The SQL that replaces ``pieces`` in a function with optional filters, or else an empty array.
+    var parts: [OptionalFilters.Part] = []
     var isReadOnly: Bool
     /// The values that the pieces bind in another form. Their indexes follow those of the parameters.
     var otherForms: [(parameter: Int, form: SQLParameter.Form)] = []

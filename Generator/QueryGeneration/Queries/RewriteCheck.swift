@@ -65,8 +65,10 @@ struct RewriteCheck {
         return BoundSQL(text, values: numbers.map { bindings[$0 - 1] })
     }
 
+    private func program(_ bound: BoundSQL) -> [String]? { Self.program(bound, in: self.database) }
+
     /// Returns all instructions, including those of triggers, with the value of each parameter in place of its number.
-    private func program(_ bound: BoundSQL) -> [String]? {
+    static func program(_ bound: BoundSQL, in database: Database) -> [String]? {
         var values: [Int: Int] = [:]
         for (token, number) in zip(bound.sql.parameters, ParameterNumbers.ofSQLite(bound.sql)) {
             guard let value = bound.values[token], values.updateValue(value, forKey: number) ?? value == value else {
@@ -76,7 +78,7 @@ struct RewriteCheck {
         // Without a WITH clause, SQLite runs `INSERT INTO a SELECT * FROM b` as a copy of whole records.
         let prefix = bound.sql.isWord(0, in: ["INSERT", "REPLACE"]) ? "WITH dqlite_unused AS (SELECT 1) " : ""
         var program: [String] = []
-        let result: Void? = try? self.database.rows("EXPLAIN " + prefix + bound.sql.file.text(bound.sql.range)) { row in
+        let result: Void? = try? database.rows("EXPLAIN " + prefix + bound.sql.file.text(bound.sql.range)) { row in
             switch row.text(1) {
             case "Variable": program.append("Variable \(values[row.integer(2)] ?? -1) \(row.text(3))")
             // These instructions only describe the statement, and contain parts of its text.

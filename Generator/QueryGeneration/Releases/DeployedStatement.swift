@@ -14,7 +14,7 @@ struct DeployedStatement {
         self.accesses = try version.database.accesses(of: self.sql)
         let values: [Relation.Field] =
             (function.parameters + function.otherForms.map { function.parameters[$0.parameter] })
-            .map { Relation.Field(classes: $0.type.acceptsNull ? .any : .any.notNull) }
+            .map { Relation.Field(classes: $0.type.acceptsNull || $0.isOptionalList ? .any : .any.notNull) }
         self.flow = version.plain.database.analysisWithoutChecks(of: self.sql, version.schema)?.flow(parameters: values)
         // An UPDATE also computes the generated columns again.
         for column in version.schema.columns where column.isGenerated && self.has(.update, column.table.lowercased()) {

@@ -13,6 +13,9 @@ struct CompareQueries: ParsableCommand {
     @Option(help: "The number of seconds to run, instead of a number of statements.")
     var seconds: Double?
 
+    @Option(help: "The number of statements with optional filters to add for each schema.")
+    var filters = 10
+
     @Flag(help: "Print all columns that could have a more precise type, and all statements that need names.")
     var listImprecise = false
 
@@ -21,7 +24,7 @@ struct CompareQueries: ParsableCommand {
 
     func run() throws {
         ErrorOutput.reportCrashes()
-        var comparison = Comparison(isVerbose: self.verbose)
+        var comparison = Comparison(isVerbose: self.verbose, filtersPerSchema: self.filters)
         var seed = self.seed
         let start = ContinuousClock.now
         while true {
@@ -40,6 +43,7 @@ struct CompareQueries: ParsableCommand {
         print("\(comparison.functions) texts of functions were compared with their statements")
         print("\(comparison.sortings) statements were compared with another order")
         print("\(comparison.withoutIndexes) statements were compared with and without indexes")
+        print("\(comparison.withFilters) functions with optional filters were compared with their statements")
         print("\(comparison.contradictions.count) contradictions")
         print("\(optional)% of \(comparison.neverNull) columns without NULL are optional (limit: 10%)")
         print("\(untyped)% of \(comparison.ofOneType) columns of one type have no Swift type (limit: 5%)")

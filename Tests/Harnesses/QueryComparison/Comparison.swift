@@ -15,6 +15,8 @@ struct Comparison {
     private(set) var sortings = 0
     /// The number of statements that were also generated without the indexes.
     private(set) var withoutIndexes = 0
+    /// The number of statements whose functions omit optional filters.
+    private(set) var withFilters = 0
     /// Valid statements for which the generator asks the author to name the columns.
     private(set) var unproven: [String] = []
     /// The number of columns without NULL. This and the next three counters include only results with at least 40 rows.
@@ -29,7 +31,12 @@ struct Comparison {
     /// Whether to print each schema and each valid statement.
     private let isVerbose: Bool
 
-    init(isVerbose: Bool) { self.isVerbose = isVerbose }
+    private let filtersPerSchema: Int
+
+    init(isVerbose: Bool, filtersPerSchema: Int) {
+        self.isVerbose = isVerbose
+        self.filtersPerSchema = filtersPerSchema
+    }
 
     /// Creates a schema from a seed, fills several databases, and runs statements on all of them.
     mutating func run(seed: UInt64) throws {
@@ -76,6 +83,11 @@ struct Comparison {
             functions.compareSorting(of: sql, newest)
             functions.compareEffects(of: sql, &indexes)
         }
+        var filters = FilterComparison(
+            definition, functions.analyzers, databases: Array(databases.prefix(6)), random: random)
+        for _ in 0..<self.filtersPerSchema { filters.compare() }
+        self.withFilters += filters.count
+        self.contradictions += filters.contradictions.map { "seed \(seed): \($0)" }
         self.functions += functions.count
         self.sortings += functions.sortings
         self.withoutIndexes += indexes.count

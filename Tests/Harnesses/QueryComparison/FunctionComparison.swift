@@ -5,7 +5,7 @@ import TestSupport
 
 /// Compares what generated functions send with their original statements.
 struct FunctionComparison {
-    private let analyzers: [QueryAnalyzer]
+    let analyzers: [QueryAnalyzer]
     private let databases: [Database]
     private var random: SeededRandom
     private(set) var count = 0
@@ -151,7 +151,8 @@ struct FunctionComparison {
         return [result] + tables.map { Self.rows("SELECT * FROM \($0.name)", [], database) }
     }
 
-    private static func rows(_ sql: String, _ literals: [String], _ database: Database) -> [[UInt8]] {
+    /// Returns the type and the bytes of each value that a statement returns, followed by its result code.
+    static func rows(_ sql: String, _ literals: [String], _ database: Database) -> [[UInt8]] {
         var statement: OpaquePointer?
         var values: OpaquePointer?
         sqlite3_prepare_v2(database.connection, sql, -1, &statement, nil)

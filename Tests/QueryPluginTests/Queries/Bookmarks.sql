@@ -17,6 +17,10 @@ UPDATE bookmark SET state = :state WHERE id IN (:ids);
 -- values: many
 INSERT INTO payment (bookmark, day, amount) VALUES (:bookmark, :day, :amount);
 
+-- name: findBookmarks :many
+SELECT url FROM bookmark
+WHERE (:since IS NULL OR created > :since) AND (:ids IS NULL OR id IN (:ids));
+
 /* name: ListPayments :many */
 SELECT sqlc.embed(bookmark), payment.amount FROM payment JOIN bookmark ON bookmark.id = payment.bookmark
 WHERE bookmark.id IN (sqlc.slice(ids)) AND (sqlc.narg(day) IS NULL OR payment.day = @day);

@@ -13,3 +13,7 @@ INSERT INTO item (name) VALUES (:name);
 
 -- name: sellItem :execrows
 UPDATE item SET state = 'sold' WHERE id = :id;
+
+-- name: findItems :many
+-- scan: ok
+SELECT name FROM item WHERE (:color IS NULL OR color = :color) AND (:states IS NULL OR state IN (:states));

@@ -40,7 +40,11 @@ func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestCont
     // Reads this copy's own data, which lags by at most a second and has the client's own writes.
     router.get("bookmarks") { request, _ in
         let local = database.reading(.local(after: ReadTokenCookie.token(of: request)))
-        return try await local.recentBookmarks(count: 20).collect()
+        let before: Date? = try request.uri.queryParameters.get("before").map { text in
+            guard let date = try? Date(text, strategy: .iso8601) else { throw HTTPError(.badRequest) }
+            return date
+        }
+        return try await local.findBookmarks(url: request.uri.queryParameters.get("url"), before: before).collect()
     }
     router.get("bookmarks/:id") { _, context in
         let id = try context.parameters.require("id", as: Int.self)

@@ -10,9 +10,14 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> DqliteDecodedRowSequence<String> {
         var query = DqliteQuery(
             unsafeSQL: """
-                SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE :country IS NULL OR a.country = :country
+                SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE
                 """, isReadOnly: true)
-        query.bindings.append(country)
+        if !DqliteQuery.isNull(country) {
+            query.sql += " (a.country = :country)"
+            query.bindings.append(country)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -25,9 +30,14 @@ extension DqliteBatch {
     ) -> DqliteBatchStatement<[String]> {
         var query = DqliteQuery(
             unsafeSQL: """
-                SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE :country IS NULL OR a.country = :country
+                SELECT b.title FROM book b JOIN author a ON a.id = b.author WHERE
                 """, isReadOnly: true)
-        query.bindings.append(country)
+        if !DqliteQuery.isNull(country) {
+            query.sql += " (a.country = :country)"
+            query.bindings.append(country)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }

@@ -127,9 +127,14 @@ extension DqliteQueryable {
                 WHERE author IN (
                 """, isReadOnly: true)
         query.append(list: authors)
-        query.sql += ") AND id NOT IN (?)\n    AND (:_3 IS NULL OR pages > :_3)"
+        query.sql += ") AND id NOT IN (?)\n    AND"
         query.bindings.append(except)
-        query.bindings.append(pages)
+        if !DqliteQuery.isNull(pages) {
+            query.sql += " (pages > :_3)"
+            query.bindings.append(pages)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -223,9 +228,14 @@ extension DqliteBatch {
                 WHERE author IN (
                 """, isReadOnly: true)
         query.append(list: authors)
-        query.sql += ") AND id NOT IN (?)\n    AND (:_3 IS NULL OR pages > :_3)"
+        query.sql += ") AND id NOT IN (?)\n    AND"
         query.bindings.append(except)
-        query.bindings.append(pages)
+        if !DqliteQuery.isNull(pages) {
+            query.sql += " (pages > :_3)"
+            query.bindings.append(pages)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }

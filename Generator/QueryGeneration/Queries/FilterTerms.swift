@@ -1,0 +1,99 @@
+/// Finds the terms of the form `(:x IS NULL OR …)` in the outermost AND of each WHERE clause.
+///
+/// This looks only at tokens. ``OptionalFilters`` lets SQLite confirm what it finds.
+struct FilterTerms {
+    struct Term {
+        /// The tokens of the term, with its parentheses if it has any.
+        var range: Range<Int>
+        /// The parameters before `IS NULL`, as tokens.
+        var switches: [Int]
+        /// The tokens of the other operands of OR.
+        var test: Range<Int>
+        /// The token WHERE.
+        var clause: Int
+    }
+
+    private let sql: SQLText
+    /// The terms in order. None is inside another one.
+    private(set) var terms: [Term] = []
+    /// The tokens that were taken for whole expressions. If that is right, parentheses around them change nothing.
+    private(set) var operands: [Range<Int>] = []
+
+    init(_ sql: SQLText) {
+        self.sql = sql
+        // After a parenthesis, WHERE belongs to the FILTER of an aggregate, for which no index helps.
+        for clause in sql.tokens.indices where sql.isWord(clause, "WHERE") && !sql.isSymbol(clause - 1, "(") {
+            guard !self.terms.contains(where: { $0.range.contains(clause) }) else { continue }
+            let depth: Int = sql.depths[clause]
+            let end: Int =
+                sql.first(from: clause + 1, depth: depth, where: self.endsClause) ?? sql.end(from: clause, depth: depth)
+            self.search(clause + 1..<end, clause: clause)
+        }
+        self.terms.sort { $0.range.lowerBound < $1.range.lowerBound }
+    }
+
+    /// Returns the number of tokens of `:x IS NULL` or `:x ISNULL` that begins at a token, or `nil` for other SQL.
+    static func lengthOfNullTest(at token: Int, in sql: SQLText) -> Int? {
+        guard sql.isParameter(token) else { return nil }
+        if sql.isWord(token + 1, "ISNULL") { return 2 }
+        return sql.isWord(token + 1, "IS") && sql.isWord(token + 2, "NULL") ? 3 : nil
+    }
+
+    private func endsClause(_ token: Int) -> Bool {
+        let words: [StaticString] = [
+            "GROUP", "HAVING", "ORDER", "LIMIT", "UNION", "INTERSECT", "EXCEPT", "RETURNING", "ON",
+        ]
+        // The other two keywords can also be names.
+        return self.sql.isWord(token, in: words)
+            || self.sql.isWord(token, "WINDOW") && self.sql.isWord(token + 2, "AS")
+            || self.sql.isWord(token, "DO") && self.sql.isWord(token + 1, in: ["UPDATE", "NOTHING"])
+    }
+
+    /// Searches an expression that must be true for a row to pass the clause.
+    private mutating func search(_ range: Range<Int>, clause: Int) {
+        var inner: Range<Int> = range
+        while self.isInParentheses(inner) { inner = inner.dropFirst().dropLast() }
+        guard !inner.isEmpty, !self.sql.isWord(inner.lowerBound, in: ["SELECT", "WITH", "VALUES"]) else { return }
+        let count: Int = self.terms.count
+        var operands: [Range<Int>] = self.split(inner, at: "OR")
+        if operands.count == 1 {
+            operands = self.split(inner, at: "AND")
+            for operand in operands where operands.count > 1 { self.search(operand, clause: clause) }
+        } else {
+            let isSwitch: [Bool] = operands.map { Self.lengthOfNullTest(at: $0.lowerBound, in: self.sql) == $0.count }
+            guard let first = isSwitch.firstIndex(of: false), let last = isSwitch.lastIndex(of: false),
+                case let switches = operands[..<first] + operands[(last + 1)...], !switches.isEmpty
+            else { return }
+            let test: Range<Int> = operands[first].lowerBound..<operands[last].upperBound
+            self.terms.append(Term(range: range, switches: switches.map(\.lowerBound), test: test, clause: clause))
+        }
+        if self.terms.count > count { self.operands += [range] + operands }
+    }
+
+    private func isInParentheses(_ range: Range<Int>) -> Bool {
+        range.count > 2 && self.sql.isSymbol(range.lowerBound, "(")
+            && self.sql.end(from: range.lowerBound + 1, depth: self.sql.depths[range.lowerBound] + 1)
+                == range.upperBound - 1
+    }
+
+    /// Splits an expression at an operator, but not inside parentheses or CASE, nor between BETWEEN and its AND.
+    private func split(_ range: Range<Int>, at word: StaticString) -> [Range<Int>] {
+        var operands: [Range<Int>] = []
+        var (start, cases, betweens): (Int, Int, Int) = (range.lowerBound, 0, 0)
+        for token in range where self.sql.depths[token] == self.sql.depths[range.lowerBound] {
+            if self.sql.isWord(token, "CASE") {
+                cases += 1
+            } else if cases > 0 {
+                if self.sql.isWord(token, "END") { cases -= 1 }
+            } else if self.sql.isWord(token, "BETWEEN") {
+                betweens += 1
+            } else if betweens > 0 {
+                if self.sql.isWord(token, "AND") { betweens -= 1 }
+            } else if self.sql.isWord(token, word) {
+                operands.append(start..<token)
+                start = token + 1
+            }
+        }
+        return operands + [start..<range.upperBound]
+    }
+}

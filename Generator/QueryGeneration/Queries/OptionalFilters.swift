@@ -1,0 +1,178 @@
+/// Splits the SQL of a function at its optional filters, so that a call can send only those that are set.
+///
+/// `(:x IS NULL OR test)` is true if `x` is NULL, and otherwise as true as `test`. Only a WHERE clause ignores the
+/// remaining difference, which is the value of a true test.
+struct OptionalFilters {
+    /// A filter, or the SQL around filters. A filter shares no placeholder with another part.
+    struct Part {
+        /// The indexes of the parameters of which none may be NULL for the part to be sent.
+        var switches: [Int]
+        var pieces: [QueryFunction.Piece]
+    }
+
+    /// The SQL in place of a filter that is not set. `TRUE` could be the name of a column.
+    static let omitted = " (1)"
+
+    private let function: QueryFunction
+    private let sent: BoundSQL
+    private let database: Database
+    private var terms: [FilterTerms.Term] = []
+    private var sql: SQLText { self.sent.sql }
+
+    /// Returns the parts of a function, or none if its statement stays as it is.
+    ///
+    /// - Throws: A mistake if the statement needs an optional list outside of its filter.
+    static func parts(of function: QueryFunction, _ query: Query, in database: Database) throws(Mistake) -> [Part] {
+        var (parts, filtered): ([Part], Set<Int>) = ([], [])
+        if !function.parameters.contains(where: { $0.kind == .row }), let sent = RewriteCheck.sent(function.pieces),
+            case let filters = OptionalFilters(function, sent, database), let confirmed = filters.confirmedParts()
+        {
+            parts = confirmed
+            filtered = Set(function.parameters.indices.filter(filters.isOnlyInItsFilters))
+        }
+        for (index, list) in function.parameters.enumerated() where list.isOptionalList && !filtered.contains(index) {
+            throw Mistake(
+                query.sql.offset(try ParameterNumbers(query).tokens[index][0]),
+                "the list \(list.name) can be nil only in a filter such as \"WHERE … AND (:\(list.name) IS NULL OR id "
+                    + "IN (:\(list.name)))\"; use another parameter for any other place")
+        }
+        return parts
+    }
+
+    /// Returns what a call sends if only the parts with some indexes are set.
+    static func pieces(of parts: [Part], isSet: (Int) -> Bool) -> [QueryFunction.Piece] {
+        parts.enumerated().flatMap { index, part in
+            part.switches.isEmpty || isSet(index) ? part.pieces : [.text(self.omitted, parameters: [])]
+        }
+    }
+
+    private init(_ function: QueryFunction, _ sent: BoundSQL, _ database: Database) {
+        self.function = function
+        self.sent = sent
+        self.database = database
+        let found = FilterTerms(sent.sql)
+        guard !found.terms.isEmpty, self.areExpressions(found.operands) else { return }
+        self.terms = found.terms.filter { term in
+            self.values(term.switches).allSatisfy { $0 < function.parameters.count } && !self.usesOuterQuery(term)
+        }
+    }
+
+    private func values(_ tokens: some Sequence<Int>) -> [Int] { tokens.compactMap { self.sent.values[$0] } }
+
+    private func isOnlyInItsFilters(_ parameter: Int) -> Bool {
+        let terms: [FilterTerms.Term] = self.terms.filter { self.values($0.switches).contains(parameter) }
+        return self.sent.values.allSatisfy { token, value in
+            self.function.source(of: value) != parameter
+                || terms.contains { term in
+                    term.switches.contains(token)
+                        || term.test.contains(token) && FilterTerms.lengthOfNullTest(at: token, in: self.sql) == nil
+                }
+        }
+    }
+
+    // MARK: Questions for SQLite
+
+    /// Returns `true` if SQLite compiles the same program with parentheses around each of some ranges of tokens.
+    private func areExpressions(_ ranges: [Range<Int>]) -> Bool {
+        let text: String = self.sql.text { token in
+            String(repeating: "(", count: ranges.count { $0.lowerBound == token }) + self.sql.text(token)
+                + String(repeating: ")", count: ranges.count { $0.upperBound == token + 1 })
+        }
+        let enclosed = BoundSQL(text, values: self.values(self.sql.parameters))
+        guard let program = RewriteCheck.program(self.sent, in: self.database) else { return false }
+        return program == RewriteCheck.program(enclosed, in: self.database)
+    }
+
+    /// Returns `true` unless the test of a subquery compiles with that subquery's own tables.
+    ///
+    /// Without its reference to the outer query, a subquery would run once instead of for each row. That changes the
+    /// result if it calls `random()`, or reads a table that the statement changes.
+    private func usesOuterQuery(_ term: FilterTerms.Term) -> Bool {
+        let (sql, depth): (SQLText, Int) = (self.sql, self.sql.depths[term.clause])
+        guard depth > 0 else { return false }
+        let start: Int? = (0..<term.clause).last { token in
+            sql.depths[token] == depth && sql.isWord(token, in: ["SELECT", "FROM"])
+                && !sql.isWord(token - 1, "DISTINCT")
+        }
+        guard let start, sql.isWord(start, "FROM") else { return true }
+        let verbs: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
+        let with: String = sql.text(0..<(sql.first(from: 0, depth: 0) { sql.isWord($0, in: verbs) } ?? 0))
+        return !self.compiles("\(with) SELECT 1 \(sql.text(start..<term.clause)) WHERE \(sql.text(term.test))").strictly
+    }
+
+    /// - Returns: Whether SQLite accepts the text, and whether it does so without reading a quoted name as a string.
+    private func compiles(_ text: String) -> (atAll: Bool, strictly: Bool) {
+        func compiles() -> Bool { (try? self.database.prepare(text)) != nil }
+        return (compiles(), self.database.withoutQuotedStrings(compiles))
+    }
+
+    /// Returns the parts if the statement compiles, and binds the right values, with all filters and with none.
+    private func confirmedParts() -> [Part]? {
+        guard !self.terms.isEmpty else { return nil }
+        let parts: [Part] = self.parts()
+        let isStrict: Bool = self.compiles(self.sql.text(0..<self.sql.count)).strictly
+        for isSet in [true, false] {
+            let kept: [Int] = self.sql.parameters.filter { token in
+                self.terms.allSatisfy { !$0.range.contains(token) || isSet && $0.test.contains(token) }
+            }
+            guard let bound = RewriteCheck.sent(Self.pieces(of: parts) { _ in isSet }),
+                bound.sql.parameters.map({ bound.values[$0] }) == kept.map({ self.sent.values[$0] }),
+                case let result = self.compiles(bound.sql.text(0..<bound.sql.count)),
+                isStrict ? result.strictly : result.atAll
+            else { return nil }
+        }
+        return parts
+    }
+
+    // MARK: SQL
+
+    private func parts() -> [Part] {
+        let outside: [Int] = self.sql.parameters.filter { token in !self.terms.contains { $0.range.contains(token) } }
+        let inside: [Int] = self.sql.parameters.filter { token in self.terms.contains { $0.test.contains(token) } }
+        var (parts, start): ([Part], Int) = ([], 0)
+        func addText(until end: Int) {
+            let before: Int = start == 0 ? self.sql.offset(0) : self.end(before: start)
+            let pieces: [QueryFunction.Piece] = self.pieces(before..<self.end(before: end), named: outside)
+            if !pieces.isEmpty { parts.append(Part(switches: [], pieces: pieces)) }
+        }
+        for term in self.terms {
+            addText(until: term.range.lowerBound)
+            // SQLite numbers a name where it first occurs, which must not depend on another filter.
+            let shared = Set(self.values(outside + inside.filter { !term.test.contains($0) }))
+            let own: [Int] = inside.filter { term.test.contains($0) && shared.isDisjoint(with: self.values([$0])) }
+            let test: Range<Int> = self.sql.offset(term.test.lowerBound)..<self.end(before: term.test.upperBound)
+            let pieces: [QueryFunction.Piece] = self.pieces(test, named: own, between: (" (", ")"))
+            parts.append(Part(switches: Set(self.values(term.switches)).sorted(), pieces: pieces))
+            start = term.range.upperBound
+        }
+        addText(until: self.sql.count)
+        return parts
+    }
+
+    private func end(before token: Int) -> Int { self.sql.tokens[token - 1].range.upperBound }
+
+    /// Returns the pieces for some bytes of the statement.
+    ///
+    /// - Parameter named: The parameters that share one placeholder for each value. Each other one becomes a `?`.
+    private func pieces(
+        _ bytes: Range<Int>, named: [Int], between ends: (String, String) = ("", "")
+    ) -> [QueryFunction.Piece] {
+        var pieces: [QueryFunction.Piece] = []
+        var (text, bound, end): (String, [Int], Int) = (ends.0, [], bytes.lowerBound)
+        for (token, value) in self.sent.values.sorted(by: <) where bytes.contains(self.sql.offset(token)) {
+            text += self.sql.file.text(end..<self.sql.offset(token))
+            end = self.sql.tokens[token].range.upperBound
+            if value < self.function.parameters.count, self.function.parameters[value].kind == .list {
+                pieces += [.text(text, parameters: bound), .list(parameter: value)]
+                (text, bound) = ("", [])
+                continue
+            }
+            let same: [Int] = named.filter { self.sent.values[$0] == value }
+            let name: String? = same.map { self.sql.text($0) }.first { !$0.hasPrefix("?") }
+            text += name ?? (same.count > 1 ? ":_\(value + 1)" : "?")
+            if same.first ?? token == token { bound.append(value) }
+        }
+        text += self.sql.file.text(end..<bytes.upperBound) + ends.1
+        return text.isEmpty ? pieces : pieces + [.text(text, parameters: bound)]
+    }
+}

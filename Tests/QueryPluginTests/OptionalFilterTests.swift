@@ -1,0 +1,79 @@
+import DqliteTesting
+import Foundation
+import TestTraits
+import Testing
+
+/// Calls functions with optional filters, among them that of "Filters and pages" in docs/reads.md.
+@Suite(.exclusive, .timeLimit(.minutes(2)))
+struct OptionalFilterTests {
+    private struct Unencodable: DqliteEncodable {
+        func encode(into bindings: inout DqliteBindings) { bindings.appendUnencodable("no") }
+    }
+
+    private func withPosts(_ body: (DqliteClient) async throws -> Void) async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: Migrations.all) { _, database in
+            try await database.execute(
+                """
+                WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150)
+                INSERT INTO post SELECT i, i % 3, nullif(i % 4, 0), i % 7, nullif(i % 5, 0), i FROM n
+                """)
+            try await body(database)
+        }
+    }
+
+    @Test(arguments: [nil, 1] as [Int?]) func pagesHaveEachRowOnce(author: Int?) async throws {
+        try await self.withPosts { database throws in
+            var posts: [PostRecord] = []
+            while posts.count <= 150 {
+                let last: PostRecord? = posts.last
+                let page = try await database.posts(author: author, lastCreated: last?.created, lastID: last?.id)
+                    .collect()
+                if page.isEmpty { break }
+                posts += page
+            }
+            let ids: [Int] = (1...150).filter { (id: Int) in author == nil || id % 3 == author }
+            #expect(posts.map(\.id) == ids.sorted { (a: Int, b: Int) in (a % 7, a) > (b % 7, b) })
+        }
+    }
+
+    @Test func filtersKeepTheirMeaning() async throws {
+        try await self.withPosts { database throws in
+            func ids(
+                shelves: [Int]? = nil, score: Double? = nil, price: Decimal? = nil, prices: [Decimal]? = nil
+            ) async throws -> [Int] {
+                try await database.searchPosts(shelves: shelves, score: score, price: price, prices: prices, last: 12)
+                    .collect()
+            }
+            #expect(try await ids() == Array(1...12))
+            #expect(try await ids(score: .nan) == Array(1...12))
+            #expect(try await ids(shelves: []) == [])
+            #expect(try await ids(shelves: [1, 3]) == [1, 3, 5, 7, 9, 11])
+            #expect(try await ids(shelves: [1, 3], score: 3) == [3, 9])
+            // As text, 10 would be less than 9.
+            #expect(try await ids(price: 9) == [10, 11, 12])
+            #expect(try await ids(price: 9, prices: [2, 11]) == [11])
+        }
+    }
+
+    @Test func batchesAndLiveQueriesHaveFilters() async throws {
+        try await self.withPosts { database throws in
+            var results = database.observe { snapshot in
+                try await snapshot.searchPosts(shelves: [1], score: nil, price: nil, prices: nil, last: 12).collect()
+            }.makeAsyncIterator()
+            #expect(try await results.next() == [1, 5, 9])
+            var batch = DqliteBatch()
+            batch.deletePosts(in: [], author: 0, requiringChanges: 0)
+            batch.deletePosts(in: nil, author: 2, requiringChanges: 50)
+            _ = try await database.execute(batch)
+            var ids: [Int]? = [1, 5, 9]
+            while ids == [1, 5, 9] { ids = try await results.next() }
+            #expect(ids == [1, 9])
+        }
+    }
+
+    @Test func nullIsWhatSQLiteWouldReceive() {
+        #expect(DqliteQuery.isNull(Int??.some(nil)) && DqliteQuery.isNull(Float.nan))
+        #expect(DqliteQuery.isNull(DqliteValue.null) && DqliteQuery.isNull(DqliteValue.real(.nan)))
+        #expect(!DqliteQuery.isNull("") && !DqliteQuery.isNull(Double.infinity) && !DqliteQuery.isNull(Unencodable()))
+    }
+}

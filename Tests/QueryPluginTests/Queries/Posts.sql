@@ -1,0 +1,18 @@
+-- name: posts :many
+-- param: lastID Int?
+SELECT * FROM post
+WHERE (:author IS NULL OR author = :author)
+    AND (:lastCreated IS NULL OR (created, id) < (:lastCreated, :lastID))
+ORDER BY created DESC, id DESC LIMIT 20;
+
+-- name: searchPosts :many
+-- scan: ok
+-- param: prices Decimal standard
+SELECT id FROM post
+WHERE (:shelves IS NULL OR shelf IN (:shelves)) AND (score >= :score OR :score IS NULL)
+    AND (:price IS NULL OR price > :price) AND (:prices IS NULL OR price + 0 IN (:prices)) AND id <= :last
+ORDER BY id;
+
+-- name: deletePosts :execrows
+-- scan: ok
+DELETE FROM post WHERE (:in IS NULL OR shelf IN (:in)) AND (:in IS NULL OR id > 0) AND author = :author;
