@@ -60,6 +60,47 @@ import Testing
         #expect(try SampleSchema().function(sql, .fifth).parts.isEmpty)
     }
 
+    /// The last value says whether the function can omit the filter. SQLite rejects MATCH inside OR.
+    @Test(arguments: [
+        ("SELECT body FROM f WHERE (:a IS NULL OR f = :a)", "'a'", false),
+        ("SELECT body FROM v WHERE (:a IS NULL OR words = :a)", "'a'", false),
+        ("SELECT body FROM f('a') WHERE (:a IS NULL OR rank = :a)", "-1", false),
+        ("SELECT body FROM (SELECT body, rank AS r FROM f('a')) WHERE (r = :a OR :a IS NULL)", "-1", false),
+        ("SELECT 1 FROM json_each('{\"a\": [1]}') WHERE (:a IS NULL OR root = :a)", "'$.a'", false),
+        ("SELECT 1 FROM pragma_table_info WHERE (:a IS NULL OR arg = :a)", "'book'", false),
+        ("SELECT body FROM f('a') WHERE (:a IS NULL OR rank > :a) ORDER BY rank", "-1", true),
+        ("SELECT body FROM f('a') WHERE (:a IS NULL OR rowid = :a) ORDER BY rank", "1", true),
+        ("SELECT id FROM box WHERE (:a IS NULL OR x0 > :a)", "0", true),
+        ("SELECT id FROM book WHERE (:a IS NULL OR id IN (SELECT rowid FROM f WHERE f MATCH :a))", "'a'", true),
+    ])
+    func comparisonBecomesNoArgumentOfAVirtualTable(_ sql: String, _ value: String, _ isOmitted: Bool) throws {
+        let (sample, function) = try self.search(sql)
+        let text: String = function.parts.isEmpty ? sql : try self.text(function, isSet: true)
+        let rows: [[String?]] = try sample.rows(text.replacing("?1", with: value).replacing(":a", with: value))
+        #expect(try sample.rows(sql.replacing(":a", with: value)) == rows)
+        #expect(function.parts.isEmpty != isOmitted)
+    }
+
+    @Test func searchCanBeOptional() throws {
+        let (sample, function) = try self.search("SELECT body FROM f WHERE (:a IS NULL OR f MATCH :a) ORDER BY rank")
+        #expect(try sample.rows(self.text(function, isSet: true).replacing("?1", with: "'b'")) == [["a b"]])
+        #expect(try sample.rows(self.text(function, isSet: false)).count == 2)
+    }
+
+    /// Generates a function beside a table for full-text search.
+    private func search(_ sql: String) throws -> (SampleSchema, QueryFunction) {
+        let sample = try SampleSchema()
+        try sample.database.run("CREATE VIRTUAL TABLE f USING fts5 (body)")
+        try sample.database.run("CREATE VIEW v AS SELECT body, f AS words FROM f")
+        try sample.database.run("INSERT INTO f VALUES ('a b'), ('c')")
+        var log = Diagnostics()
+        let function: QueryFunction = try QueryAnalyzer(
+            database: sample.database, schema: Schema(sample.database, types: TypeMap()), .first
+        )
+        .function(for: sample.query("-- param: a DqliteValue\n" + sql), &log)
+        return (sample, function)
+    }
+
     @Test(arguments: [
         "NOT (:a IS NULL OR id IN (:a))", "(:a IS NULL OR id IN (:a)) AND author IN (:a)",
         "(:b IS NULL OR id IN (:a)) AND (:a IS NULL OR id = :b)",

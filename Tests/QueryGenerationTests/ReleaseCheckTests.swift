@@ -277,6 +277,17 @@ import Testing
             of: name, "CREATE VIEW \(name) AS \(old);", "DROP VIEW \(name); CREATE VIEW \(name) AS \(new);")
     }
 
+    @Test(arguments: [
+        ("ALTER TABLE customer RENAME fax TO phone", ["2_m fails run"]),
+        (rebuild("city TEXT", "city TEXT COLLATE NOCASE"), ["2_m type customer.city"]),
+        ("ALTER TABLE customer ADD note TEXT", []),
+    ])
+    func columnsOfOptionalFiltersAreChecked(migration: String, keys: [String]) throws {
+        let sql = "SELECT id FROM customer WHERE (:fax IS NULL OR fax = :fax) AND (:in IS NULL OR city IN (:in))"
+        let check = try ReleaseCheck(self.release([migration], "SELECT 1"), against: self.release([], sql))
+        #expect(check.keys == keys)
+    }
+
     @Test func triggerWithTheNameOfAViewHidesNoChange() throws {
         let view = "CREATE VIEW v AS SELECT city FROM customer"
         let trigger = "CREATE TRIGGER v INSTEAD OF INSERT ON v BEGIN SELECT 1; END;"

@@ -1,7 +1,10 @@
+import DqliteProtocol
 import DqliteTesting
 import Foundation
 import TestTraits
 import Testing
+
+@testable import DqliteClient
 
 /// Calls functions with optional filters, among them that of "Filters and pages" in docs/reads.md.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
@@ -68,6 +71,22 @@ struct OptionalFilterTests {
             var ids: [Int]? = [1, 5, 9]
             while ids == [1, 5, 9] { ids = try await results.next() }
             #expect(ids == [1, 9])
+        }
+    }
+
+    @Test func costsHaveARowForEachCombinationOfFilters() async throws {
+        try await self.withPosts { database throws in
+            for shelves in [nil, [1], [1, 2], [1, 2, 3]] {
+                _ = try await database.searchPosts(shelves: shelves, score: nil, price: nil, prices: nil, last: 12)
+                    .collect()
+            }
+            let accounts = try await database.cluster.costs(ofDatabases: false).ranked(by: .calls)
+                .filter { $0.text.hasPrefix("SELECT id FROM post") }
+            let rest = "AND (?) AND (?) AND (?) AND id <= ? ORDER BY id"
+            let list = "(shelf IN (SELECT +value FROM json_each(?)))"
+            let texts: [String] = [list, "(?)"].map { "SELECT id FROM post WHERE \($0) \(rest)" }
+            #expect(accounts.map(\.text) == texts)
+            #expect(accounts.map(\.costs.calls) == [3, 1])
         }
     }
 

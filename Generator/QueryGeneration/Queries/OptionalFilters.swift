@@ -52,8 +52,10 @@ struct OptionalFilters {
         self.database = database
         let found = FilterTerms(sent.sql)
         guard !found.terms.isEmpty, self.areExpressions(found.operands) else { return }
+        let hidden: Set<String> = self.hiddenColumns()
         self.terms = found.terms.filter { term in
             self.values(term.switches).allSatisfy { $0 < function.parameters.count } && !self.usesOuterQuery(term)
+                && !self.becomesArgument(term, hidden)
         }
     }
 
@@ -98,6 +100,36 @@ struct OptionalFilters {
         let verbs: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
         let with: String = sql.text(0..<(sql.first(from: 0, depth: 0) { sql.isWord($0, in: verbs) } ?? 0))
         return !self.compiles("\(with) SELECT 1 \(sql.text(start..<term.clause)) WHERE \(sql.text(term.test))").strictly
+    }
+
+    /// Returns the positions of the hidden columns in the virtual tables that the statement reads.
+    private func hiddenColumns() -> Set<String> {
+        let accesses: [Access] = (try? self.database.accesses(of: self.sql.text(0..<self.sql.count))) ?? []
+        var positions: Set<String> = []
+        for table in Set(accesses.filter { $0.kind == .read }.map(\.table)) {
+            try? self.database.rows("SELECT cid FROM pragma_table_xinfo(\(Schema.quoted(table))) WHERE hidden = 1") {
+                positions.insert($0.text(0))
+            }
+        }
+        return positions
+    }
+
+    /// Returns `true` if SQLite reads other hidden columns for the test alone than for the whole term.
+    ///
+    /// Outside of OR, a virtual table can take a comparison with such a column for an argument. For FTS5, `rank = :x`
+    /// then chooses a function. Neither MATCH inside OR nor an optional list has a result that could change.
+    private func becomesArgument(_ term: FilterTerms.Term, _ hidden: Set<String>) -> Bool {
+        let isList: Bool = self.values(term.switches).contains { self.function.parameters[$0].isOptionalList }
+        guard !hidden.isEmpty, !isList else { return false }
+        let before: String = self.sql.text(0..<term.range.lowerBound)
+        let after: String = self.sql.text(term.range.upperBound..<self.sql.count)
+        let programs: [[[String]]] = [term.range, term.test].compactMap { kept in
+            self.database.program(of: "\(before) (\(self.sql.text(kept))) \(after)")
+        }
+        guard programs.count == 2 else { return true }
+        let matches: [Int] = programs.map { $0.count { $0[0] == "Function" && $0[4].lowercased() == "match(2)" } }
+        let reads: [Int] = programs.map { $0.count { $0[0] == "VColumn" && hidden.contains($0[2]) } }
+        return matches[1] >= matches[0] && reads[0] != reads[1]
     }
 
     /// - Returns: Whether SQLite accepts the text, and whether it does so without reading a quoted name as a string.
