@@ -5,7 +5,8 @@ internal import DqliteWire
 package enum FileFormat {
     /// Returns the format of a file if it is newer than this program knows. Nothing else can be said about such a file.
     ///
-    /// Damage to the number does not count: formats are below 256, and the checksum may show that the number was 1.
+    /// A damaged number must not pass for a newer format. So this returns `nil` if the number is 256 or more, or if the
+    /// checksum is right with a 1 in its place, which proves that the file has format 1.
     ///
     /// - Parameter bytes: The bytes that the checksum covers in format 1.
     package static func newer(in bytes: [UInt8]) -> UInt32? {

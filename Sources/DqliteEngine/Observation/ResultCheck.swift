@@ -71,8 +71,9 @@ final class ResultCheck: ResponseSink {
     }
 
     // MARK: Responses
+    // This object is the sink of two operations in turn: the wait for a change, and the run of the reads.
 
-    /// A page has changed.
+    /// The response of the wait: a page that the reads depend on has changed, so they must run again.
     func result(_: ResultResponse) {
         let now = self.clock.now
         let (isStopped, alarm) = self.state.withLock { state in
@@ -84,7 +85,7 @@ final class ResultCheck: ResponseSink {
         if let alarm { self.session.database.setAlarm(for: self.session.number, at: alarm) } else { self.run(now: now) }
     }
 
-    /// All results are the same.
+    /// The response of a run in which each read had the same result as before, so the wait begins again.
     func empty() {
         let now = self.clock.now
         self.state.withLock { $0.nextRun = now + min(now - $0.start, .seconds(1)) }

@@ -42,7 +42,8 @@ struct StatelessSlots {
         var lastUse: UInt64
     }
 
-    /// The number of slots from which a free one changes its database, instead of a new slot being added.
+    /// A request that finds no free slot for its database gets a new one, until there are this many. After that, it
+    /// takes over the free slot that has been unused for the longest time, and gets a new one only if none is free.
     static let retained = 128
 
     private var slots: [Slot] = []
