@@ -137,5 +137,7 @@ PyObject *client_run_rows(Client *self, PyObject *statements) {
     long long changes = 0;
     int status = run_rows(self->client, batch, &changes);
     dqlite_client_batch_free(batch);
-    return client_leave(self, status) ? PyLong_FromLongLong(changes) : NULL;
+    client_end_call(self, status);
+    if (status != DQLITE_CLIENT_OK) return client_error(self, status);
+    return PyErr_Occurred() ? NULL : PyLong_FromLongLong(changes);
 }

@@ -29,17 +29,19 @@ static bool is_error(int status) {
     return status > DQLITE_CLIENT_OK && status != DQLITE_CLIENT_ROW && status != DQLITE_CLIENT_DONE;
 }
 
-bool client_succeeded(Client *self, int status) {
+PyObject *client_error(Client *self, int status) {
     // A signal handler or a callback has raised this.
-    if (PyErr_Occurred()) return false;
-    if (!is_error(status)) return true;
+    if (PyErr_Occurred()) return NULL;
     const dqlite_client *client = self->client;
-    PyObject *error = PyObject_CallFunction(
+    return PyObject_CallFunction(
         self->make_error, "iyiiiiK", status, dqlite_client_error_message(client),
         dqlite_client_error_sqlite_code(client), dqlite_client_error_outcome(client),
         dqlite_client_error_is_temporary(client), dqlite_client_error_is_overload(client),
         (unsigned long long)client->error.failed_statement);
-    return raise_error(error);
+}
+
+bool client_succeeded(Client *self, int status) {
+    return is_error(status) ? raise_error(client_error(self, status)) : !PyErr_Occurred();
 }
 
 void finalize_handles(struct handle *handle) {
@@ -78,13 +80,17 @@ static bool check_signals(Client *self) {
     return has_raised;
 }
 
-bool client_leave(Client *self, int status) {
+void client_end_call(Client *self, int status) {
     acquire_gil(self);
     // In a function, handlers that have waited for this call run here. Later, their exception would look like the
     // function's own, which a failover discards. They must not replace the client's error.
     self->is_busy = is_error(status);
     if (self->depth > 0) check_signals(self);
     self->is_busy = false;
+}
+
+bool client_leave(Client *self, int status) {
+    client_end_call(self, status);
     return client_succeeded(self, status);
 }
 

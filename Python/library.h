@@ -48,6 +48,10 @@ bool client_succeeded(Client *self, int status);
 // These surround a call that can wait. Between them, the thread does not hold the GIL.
 bool client_enter(Client *self);
 bool client_leave(Client *self, int status);
+// These do the same as client_leave(), but return the call's error instead of raising it. The result is NULL if a
+// signal handler or a callback has raised an exception.
+void client_end_call(Client *self, int status);
+PyObject *client_error(Client *self, int status);
 
 // Begins a transaction that takes the write lock at once if `takes_lock` is True. It needs no GIL.
 int begin_transaction(Client *self, PyObject *takes_lock);

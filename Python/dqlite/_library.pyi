@@ -2,6 +2,8 @@
 from collections.abc import Callable
 from typing import Any, Literal, TypeAlias
 
+from ._errors import Error
+
 version: str
 MAXIMUM_BATCH: int
 # The constants of the header, without their prefix.
@@ -55,10 +57,11 @@ class Client:
     def run_batch(self, statements: list[bytes], /) -> list[BatchResult]: ...
     def can_batch_rows(self) -> bool:
         """Returns whether a transaction is open, on a leader with FEATURE_TRANSPARENT_BATCHES."""
-    def run_rows(self, statements: list[bytes], /) -> int | None:
+    def run_rows(self, statements: list[bytes], /) -> int | Error | None:
         """Runs a batch in which each statement has the time of a call, and returns the sum of their changes.
 
-        Returns None, and runs nothing, unless can_batch_rows(). A failure that is "not committed" restores the counts.
+        Returns None, and runs nothing, unless can_batch_rows(). Returns the batch's own error, because one that is
+        raised may come from a signal handler. A failure that is "not committed" restores the counts.
         """
     def begin(self, takes_lock: bool, /) -> None: ...
     def commit(self) -> None: ...

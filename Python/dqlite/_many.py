@@ -75,21 +75,19 @@ class ManyRuns:
         """A batch that fails is undone. Its items then run again in smaller parts, until the failing one is alone."""
         connection, waiting = self.connection, [items]
         while waiting:
-            part, changes = waiting.pop(), None
-            try:
-                if len(part) > 1 and not connection._is_interrupted:
-                    changes = connection._client.run_rows([packed for _, packed in part])
-            except Error as error:
-                index, error.failed_statement = error.failed_statement, None
-                is_undone = error.outcome == "not committed" and connection._has_open_transaction()
-                if not is_undone or error.sqlite_errorcode == _SQLITE_INTERRUPT:
-                    connection._note(error, may_commit=False)
-                    raise
+            part, result = waiting.pop(), None
+            if len(part) > 1 and not connection._is_interrupted:
+                result = connection._client.run_rows([packed for _, packed in part])
+            if result is None:
+                for values, _ in part:
+                    yield self.run_alone(values)
+            elif isinstance(result, Error):
+                index, result.failed_statement = result.failed_statement, None
+                is_undone = result.outcome == "not committed" and connection._has_open_transaction()
+                if not is_undone or result.sqlite_errorcode == _SQLITE_INTERRUPT:
+                    connection._note(result, may_commit=False)
+                    raise result
                 index = len(part) // 2 if index is None else index
                 waiting += part[index + 1:], part[index:index + 1], part[:index]
-                continue
-            if changes is not None:
-                yield changes
-                continue
-            for values, _ in part:
-                yield self.run_alone(values)
+            else:
+                yield result

@@ -128,6 +128,14 @@ class Processes(NodeTest):
             self.assertRaises(TimeoutError, connection.write, count_up)
         self.assertEqual(self.stored(), [])
 
+    def test_the_database_error_of_a_handler_does_not_repeat_a_batch(self):
+        connection, other = self.connect(), self.connect()
+        connection.execute("CREATE TABLE t (x)")
+        rows = [["alone"], ["in a batch"], ["also"]]
+        with self.signal_during(b"in a batch", lambda *_: other.execute("SELECT * FROM missing")):
+            self.assertRaisesRegex(dqlite.OperationalError, "missing", connection.executemany, INSERT, rows)
+        self.assertEqual(connection.execute("SELECT x FROM t GROUP BY x HAVING count(*) > 1").fetchall(), [])
+
     def test_a_handler_between_begin_and_the_statement_commits_nothing(self):
         def handler(*_):
             with contextlib.suppress(dqlite.ProgrammingError):
