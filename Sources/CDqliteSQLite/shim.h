@@ -34,11 +34,15 @@ static inline int dqlite_sqlite3_load_extension(sqlite3 *connection, const char 
 #endif
 }
 
-// Returns whether `PRAGMA foreign_keys = value` asks for OFF in vain. SQLite reads a boolean in a URI in the same way.
-static inline int dqlite_sqlite3_keeps_foreign_keys(sqlite3 *connection, const char *value) {
+static inline int dqlite_sqlite3_has_foreign_keys(sqlite3 *connection) {
     int is_on = 0;
     sqlite3_db_config(connection, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &is_on);
-    if (!is_on || sqlite3_get_autocommit(connection)) return 0;
+    return is_on;
+}
+
+// Returns whether `PRAGMA foreign_keys = value` asks for OFF in vain. SQLite reads a boolean in a URI in the same way.
+static inline int dqlite_sqlite3_keeps_foreign_keys(sqlite3 *connection, const char *value) {
+    if (!dqlite_sqlite3_has_foreign_keys(connection) || sqlite3_get_autocommit(connection)) return 0;
     const char *parameter[] = {"value", value};
     const char *name = sqlite3_create_filename("", "", "", 1, parameter);
     int asks_for_on = sqlite3_uri_boolean(name, "value", 0);

@@ -144,6 +144,14 @@ var commitChecks = []check{
 			db.Close()
 		}
 	}},
+	{"a pool that has turned foreign keys on again continues after a failed script", func(t *T) {
+		db := t.shelves()
+		defer db.Close()
+		t.exec(db, "PRAGMA foreign_keys = OFF; BEGIN;"+rebuildShelves+"COMMIT; PRAGMA foreign_keys = ON")
+		_, err := db.Exec("BEGIN; DELETE FROM jar; ALTER TABLE shelf ADD name; COMMIT")
+		t.fails("script", err, 1, "duplicate column name")
+		equal(t, "jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
+	}},
 	{"a migration that turns foreign keys off too late loses no row", func(t *T) {
 		db := t.shelves()
 		defer db.Close()

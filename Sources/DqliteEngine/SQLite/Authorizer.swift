@@ -83,8 +83,13 @@ final class Authorizer {
     /// How often a statement may have changed a setting that outlasts its transaction. Changes of TEMP objects count if
     /// they appear while a statement runs, because its traits do not show them.
     var stateChanges: UInt64 = 0
-    /// Whether `foreign_keys` may differ from its default.
-    private var hasAllowedForeignKeys = false
+    /// How many of these changes were of `foreign_keys`.
+    private var foreignKeyChanges: UInt64 = 0
+    /// Whether the settings or TEMP objects may differ from those of a new connection. A migration usually turns
+    /// foreign keys off and on again, so this asks SQLite for that setting.
+    var mayHaveSettings: Bool {
+        self.stateChanges > self.foreignKeyChanges || dqlite_sqlite3_has_foreign_keys(self.connection) == 0
+    }
     /// Whether VACUUM is running. It runs its own statements, including BEGIN and ATTACH of a database without a name,
     /// which the authorizer would otherwise reject.
     var isVacuuming = false
@@ -491,8 +496,8 @@ final class Authorizer {
         // SQLite resets this one at the end of the transaction.
         if name == "defer_foreign_keys", sqlite3_get_autocommit(self.connection) == 0 { return }
         if name == "foreign_keys" {
-            if PragmaPolicy.isDefault(name, argument: argument), !self.hasAllowedForeignKeys { return }
-            self.hasAllowedForeignKeys = true
+            if PragmaPolicy.isDefault(name, argument: argument), self.foreignKeyChanges == 0 { return }
+            self.foreignKeyChanges += 1
         }
         self.stateChanges += 1
     }

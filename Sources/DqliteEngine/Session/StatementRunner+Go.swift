@@ -27,7 +27,8 @@ extension StatementRunner {
         guard self.isInTransaction, !execution.effects.expectsTransaction else { return }
         execution.effects.hasBegunTransaction = true
         if let writer = self.overlay, writer.hasOwnState {
-            execution.effects.hasBegunWithSettings = self.stateChanges + writer.connection.authorizer.stateChanges > 0
+            execution.effects.hasBegunWithSettings =
+                self.stateChanges > 0 || writer.connection.authorizer.mayHaveSettings
         }
         if execution.isExec(of: "BEGIN") { self.goTransaction = .open }
     }
