@@ -1,5 +1,7 @@
 """Connections and their transactions."""
 
+import functools
+import itertools
 import os
 import threading
 import weakref
@@ -20,6 +22,7 @@ Path = str | os.PathLike[str]
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 _DEFAULT_TIMEOUT = 5.0
+_numbers = itertools.count()
 _LONGEST_MS = 2**31 - 1
 # SQLite rejects or ignores these in a transaction. That includes PRAGMA foreign_keys.
 _NEVER_BEGIN = frozenset(["BEGIN", "PRAGMA", "VACUUM"])
@@ -76,7 +79,9 @@ class Connection:
         self._waits_for_lock = timeout != 0
         # The timeout of the call ends the wait for the write lock.
         setup = f"PRAGMA busy_timeout = {_LONGEST_MS if self._waits_for_lock else 0}; {setup}"
-        self._client = _library.Client(addresses, database, setup, self._waits_for_lock, _errors.make_error, adapt)
+        self._number = next(_numbers)
+        make_error = functools.partial(_errors.make_error, self._number)
+        self._client = _library.Client(addresses, database, setup, self._waits_for_lock, make_error, adapt)
         self.timeout, self.isolation_level, self.autocommit = timeout, isolation_level, autocommit
         if (tls_certificate, tls_key, tls_ca, tls_server_name) != (None,) * 4:
             if tls_certificate is None or tls_key is None or tls_ca is None:
@@ -375,10 +380,14 @@ class Connection:
         if self._run or (not may_commit and self._has_open_transaction()):
             if error.outcome == "unknown":
                 self._open_errors = [*(other for other in self._open_errors if other()), weakref.ref(error)]
-        elif isinstance(error, _errors.IntegrityError) and self._autocommit is not False:
+        elif isinstance(error, _errors.IntegrityError) and self._owns(error) and self._autocommit is not False:
             # The SQL has asked for this with OR ROLLBACK, so the program may go on, as in sqlite3.
             if self._has_lost_transaction():
                 self.rollback()
+
+    def _owns(self, error: _errors.Error) -> bool:
+        """Returns whether the library has reported an error for this connection, so that its outcome applies."""
+        return error._origin == self._number
 
     def _has_open_transaction(self) -> bool:
         return not self._is_closed and self._client.transaction_state() == _library.TRANSACTION_OPEN

@@ -38,6 +38,8 @@ class Error(sqlite3.Error):
     """The index of the statement because of which a batch has failed, or None if there is no single one."""
     sqlite_errorcode: int | None = None  # type: ignore[assignment]
     """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
+    # The number of the connection whose call has failed. A signal handler can raise the error of another one.
+    _origin: int | None = None
 
     @property
     def sqlite_errorname(self) -> str | None:  # type: ignore[override]
@@ -121,8 +123,8 @@ _TERMS = {
 
 
 def make_error(
-    code: int, message: bytes, sqlite_code: int = 0, outcome: int = _library.NOT_COMMITTED, is_temporary: int = 0,
-    is_overload: int = 0, position: int = 0,
+    origin: int, code: int, message: bytes, sqlite_code: int = 0, outcome: int = _library.NOT_COMMITTED,
+    is_temporary: int = 0, is_overload: int = 0, position: int = 0,
 ) -> Error:
     """Returns the exception for an error of the C library."""
     kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _library.ERROR else _CLASSES.get(code)
@@ -130,6 +132,7 @@ def make_error(
         kind = UnexpectedChangesError
     text = re.sub("|".join(map(re.escape, _TERMS)), lambda term: _TERMS[term[0]], message.decode(errors="replace"))
     error = (kind or OperationalError)(text)
+    error._origin = origin
     error.outcome, error.sqlite_errorcode = _OUTCOMES[outcome], sqlite_code or None
     error.is_temporary, error.is_overload = bool(is_temporary), bool(is_overload)
     if position:

@@ -86,7 +86,11 @@ class ManyRuns:
                 is_undone = result.outcome == "not committed" and connection._has_open_transaction()
                 if not is_undone or result.sqlite_errorcode == _SQLITE_INTERRUPT:
                     connection._note(result, may_commit=False)
-                    raise result
+                    try:
+                        raise result
+                    finally:
+                        # The traceback refers to this frame, and a cycle would keep a dropped connection open.
+                        del result
                 index = len(part) // 2 if index is None else index
                 waiting += part[index + 1:], part[index:index + 1], part[:index]
             else:

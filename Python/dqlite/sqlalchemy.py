@@ -409,6 +409,6 @@ class _Transaction(Generic[T]):
         except dqlite.Error as error:
             if error in own_errors:
                 raise
-            self.may_repeat = error.outcome == "not committed"
+            self.may_repeat = raw._owns(error) and error.outcome == "not committed"
             # As for a statement, this wraps the error, calls listeners, and replaces the pool after a lost session.
             connection._handle_dbapi_exception(error, None, None, None, None)

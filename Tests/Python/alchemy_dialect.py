@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import signal
 import socket
 import tempfile
 import threading
@@ -408,6 +409,28 @@ class Failovers(WithNode):
             write(self.create(listener), function)
             thread.join()
             self.expect("a")
+
+    def test_the_lost_session_of_a_signal_handler_does_not_repeat_a_write(self):
+        def signal_commit():
+            wait_until(lambda: link.held, pause=0.001)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            link.release()
+
+        def function(session):
+            add(session, str(next(runs)))
+            if not thread.ident:
+                link.hold(b"COMMIT")
+                thread.start()
+
+        runs, thread = itertools.count(), threading.Thread(target=signal_commit)
+        lost = dqlite.connect(link.address, "notes", timeout=60)
+        self.addCleanup(lost.close)
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, lambda *_: set_pragma(lost, _)))
+        set_pragma(lost, None)
+        link.cut()
+        self.assertRaises(exc.OperationalError, write, self.engine, function)
+        thread.join()
+        self.expect("0")
 
     def test_write_does_not_repeat_a_commit_with_an_unknown_outcome(self):
         def function(session):

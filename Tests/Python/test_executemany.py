@@ -8,6 +8,7 @@ import re
 import sqlite3
 import tempfile
 import time
+import weakref
 from unittest import mock
 
 import dqlite
@@ -117,6 +118,14 @@ class Limits(NodeTest):
         connection, rows = self.connect_with_table(), iter([[1], [2], [1], [3], [4]])
         self.assertRaises(dqlite.IntegrityError, connection.executemany, INSERT, rows)
         self.assertEqual(list(rows), [[3], [4]])
+
+    def test_an_error_does_not_keep_a_dropped_connection_open(self):
+        self.connect_with_table()
+        connection = dqlite.connect(self.link.address, self.database, timeout=60)
+        with contextlib.suppress(dqlite.IntegrityError):
+            connection.executemany("INSERT OR ROLLBACK INTO t VALUES (?)", [[1], [2], [1]])
+        reference, connection = weakref.ref(connection), None
+        self.assertIsNone(reference())
 
     def test_each_row_has_the_time_of_a_call(self):
         slow = """INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?1)

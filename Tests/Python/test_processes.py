@@ -171,6 +171,18 @@ class Processes(NodeTest):
         connection.commit()
         self.assertEqual(self.stored(), [1])
 
+    def test_the_integrity_error_of_a_handler_does_not_hide_a_rollback(self):
+        def handler(*_):
+            other.execute("INSERT INTO own VALUES (NULL)")
+
+        connection, other = self.connect_with_table(), self.connect(isolation_level=None)
+        other.execute("CREATE TEMP TABLE own (x NOT NULL)")
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
+        connection.execute(INSERT, [1])
+        self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGUSR1))
+        self.assertRaises(dqlite.IntegrityError, connection.execute, f"INSERT INTO t {ENDLESS}")
+        self.assertRaises(dqlite.OperationalError, connection.execute, INSERT, [2])
+
     def test_a_handler_that_returns_lets_the_call_continue(self):
         def release(*_):
             self.assertRaises(dqlite.ProgrammingError, connection.execute, "SELECT 1")
