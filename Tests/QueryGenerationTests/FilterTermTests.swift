@@ -64,8 +64,9 @@ import Testing
     @Test(arguments: [
         ("SELECT body FROM f WHERE (:a IS NULL OR f = :a)", "'a'", false),
         ("SELECT body FROM v WHERE (:a IS NULL OR words = :a)", "'a'", false),
-        ("SELECT body FROM f('a') WHERE (:a IS NULL OR rank = :a)", "-1", false),
-        ("SELECT body FROM (SELECT body, rank AS r FROM f('a')) WHERE (r = :a OR :a IS NULL)", "-1", false),
+        // With a literal instead of a parameter, SQLite 3.54 would itself remove the OR.
+        ("SELECT body FROM f('a') WHERE (:a IS NULL OR rank = :a)", "-abs(1)", false),
+        ("SELECT body FROM (SELECT body, rank AS r FROM f('a')) WHERE (r = :a OR :a IS NULL)", "-abs(1)", false),
         ("SELECT 1 FROM json_each('{\"a\": [1]}') WHERE (:a IS NULL OR root = :a)", "'$.a'", false),
         ("SELECT 1 FROM pragma_table_info WHERE (:a IS NULL OR arg = :a)", "'book'", false),
         ("SELECT body FROM f('a') WHERE (:a IS NULL OR rank > :a) ORDER BY rank", "-1", true),
