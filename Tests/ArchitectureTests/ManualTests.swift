@@ -72,6 +72,13 @@ import Testing
         }
     }
 
+    @Test func readmeRepeatsOnlyFiguresOfThePageOnPerformance() throws {
+        func figures(in text: String) -> Set<Substring> { Set(text.matches(of: /\d+(?:[.,]\d+)*/).map(\.output)) }
+        let sections = try Repository.text(of: "README.md").components(separatedBy: "\n## ")
+        let headlines = figures(in: try #require(sections.first { $0.hasPrefix("Speed") }))
+        #expect(headlines.subtracting(figures(in: try Repository.text(of: "docs/performance.md"))) == [])
+    }
+
     @Test func indexListsAllPages() throws {
         let index = try Repository.text(of: "docs/README.md")
         #expect(try Self.pages().filter { !index.contains("](\($0.dropFirst(5)))") } == ["docs/README.md"])
