@@ -208,4 +208,14 @@ import Testing
         _ = node.run(ticks: 1)
         #expect(node.retention?.holders.keys.sorted() == [.follower(Self.third)])
     }
+
+    /// The engine then rejects each write before it reaches the log, so the log never fails to grow.
+    @Test(arguments: [(free: 4 << 20, keeps: true), (free: 800_000, keeps: false)])
+    func leaderWithFullDatabasesKeepsNoEntriesForFullFollower(free: Int, keeps: Bool) {
+        let node = self.leader(others: [Self.second]) { ($0.log, $0.logIsFull) = (0, true) }
+        node.core.note(LogSpace(room: 1_000_000), forFiles: free)
+        _ = node.run(ticks: 1)
+        #expect(node.retention?.holders[.follower(Self.third)] != nil)
+        #expect((node.retention?.holders[.follower(Self.second)] != nil) == keeps)
+    }
 }

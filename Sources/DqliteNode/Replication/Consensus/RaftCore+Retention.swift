@@ -17,7 +17,7 @@ extension RaftCore {
             // that it needs afterwards.
             if peer.needsSnapshot, !self.throttle.isCatchingUp(peer.id, now: now) { continue }
             // A member with a full disk may never catch up, and must not fill this node's disk too.
-            if peer.isFull, self.shortages.log.exists { continue }
+            if peer.isFull, self.shortages.log.exists || self.filesAreFull { continue }
             if let lastContact = self.lastContact[peer.id], now - lastContact < self.settings.memberTimeout {
                 retention.holders[.follower(peer.id)] = peer.match
             }
