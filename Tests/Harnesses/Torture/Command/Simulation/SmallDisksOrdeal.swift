@@ -74,6 +74,8 @@ struct SmallDisksOrdeal: Sendable {
     private let rows = Rows()
     private var random: SeededRandom
     private var capacities: [Int: Int] = [:]
+    /// How many bytes each node had logged when its disk became small.
+    private var earlierMessages: [Int: Int] = [:]
     private var cluster: SimulatedCluster { self.simulation.cluster }
     private var now: Duration { self.simulation.run.clock.now }
 
@@ -134,6 +136,7 @@ struct SmallDisksOrdeal: Sendable {
             let free = max(room / 2, room - max(0, disk.size(of: "/data/log") - self.shortLog))
             await self.cluster.fillDisk(of: number, leaving: free)
             self.capacities[number] = disk.size() + free
+            self.earlierMessages[number] = await self.cluster.machines[number]!.bytesReadFromLog
             self.cluster.trace("node \(number) has \(free) bytes free from now on")
         }
         // The leader must first learn how small the other disks are.
@@ -282,7 +285,7 @@ struct SmallDisksOrdeal: Sendable {
             }
         }
         await self.simulation.require("a node has acknowledged what its disk cannot hold", within: .seconds(90)) {
-            for (number, index) in acknowledged {
+            for (number, index) in acknowledged where await !self.mayHaveOverdueEntries(number) {
                 for name in self.plan.databases {
                     let expected = await self.rows.acknowledged(in: name, upTo: index)
                     let missing = expected.subtracting(await self.storedRows(of: name, on: number))
@@ -293,6 +296,15 @@ struct SmallDisksOrdeal: Sendable {
                 }
             }
         }
+    }
+
+    /// Whether the node has waited for space, and the next leader could not commit without it. It then stores entries
+    /// without the space for their pages, which is the exception of rule 21.
+    private func mayHaveOverdueEntries(_ number: Int) async -> Bool {
+        guard self.plan.killsEarly else { return false }
+        let log = await FileManager.default.contents(atPath: self.cluster.machines[number]!.log) ?? Data()
+        return String(decoding: log.dropFirst(self.earlierMessages[number] ?? 0), as: UTF8.self)
+            .contains("the disk has no space for the pages of the next entry")
     }
 
     /// Returns the IDs in a node's file, or none if the file is not whole.
