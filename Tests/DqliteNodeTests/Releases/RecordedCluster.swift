@@ -14,7 +14,9 @@ import Testing
 /// The nodes advertise their recorded addresses, but listen on free ports, to which their connections are redirected.
 struct RecordedCluster {
     static let fixtures = URL(filePath: #filePath).deletingLastPathComponent().path + "/Fixtures"
-    static let releases = ["0c15650", "5f52dc9", "b02467bb", "48a153d2", "e3856246", "3cee7fce", "0.7.0", "0.8.0"]
+    static let releases = [
+        "0c15650", "5f52dc9", "b02467bb", "48a153d2", "e3856246", "3cee7fce", "0.7.0", "0.8.0", "0.9.0",
+    ]
     static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     private static let query =
         "SELECT id || ' ' || quote(name) || ' ' || quote(price) || ' ' || quote(picture) FROM items ORDER BY id"
