@@ -41,7 +41,7 @@ test: ## Build and run the tests of all features
 test-long: ## Run all tests at full size, the simulators, and the other harnesses (MINUTES=50, STAGES="A B")
 	@scripts/test-long $(or $(MINUTES),50) "$(STAGES)"
 
-test-release: ## Check the packages, sanitizers, planted defects, and older releases (STAGES="A B")
+test-release: ## Check the packages, sanitizers, and planted defects (STAGES="A B")
 	@scripts/test-long --release $(or $(MINUTES),50) "$(STAGES)"
 
 lint: ## Check formatting and prose, and run the linters for other languages
