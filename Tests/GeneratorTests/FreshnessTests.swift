@@ -12,11 +12,6 @@ import Testing
     @Test func committedFilesMatchTheSchema() throws {
         let copy = try SchemaCopy()
         defer { copy.keep() }
-        // This header is the only file among the C bindings that is not generated.
-        let header = "Sources/CDqliteProtocol/include/Deprecated.h"
-        try FileManager.default.createDirectory(
-            at: copy.root.appending(path: header).deletingLastPathComponent(), withIntermediateDirectories: true)
-        try Data(contentsOf: Checkout.root.appending(path: header)).write(to: copy.root.appending(path: header))
         let result = try Checkout.generate(in: copy)
         try #require(result.status == 0, "\(result.output)")
         // From version 1.5.1 on, protobuf-c orders the members of unions differently than in the committed headers.

@@ -11,6 +11,5 @@
 #include "dqlite/raft.pb-c.h"
 #include "dqlite/storage.pb-c.h"
 #include "dqlite/value.pb-c.h"
-#include "Deprecated.h"
 
 #endif

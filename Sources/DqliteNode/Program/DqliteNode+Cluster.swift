@@ -15,9 +15,9 @@ extension DqliteNode {
         /// Whether this node is the leader and serves clients.
         public var isServing: Bool
         /// The index of the last entry that this node has applied to its databases.
-        public var appliedIndex: UInt64
+        package var appliedIndex: UInt64
         /// The index of the last entry that is durable in this node's log.
-        public var durableIndex: UInt64
+        package var durableIndex: UInt64
         /// The members of the cluster, as far as this node knows them.
         public var servers: [DqliteServer]
         /// The version of the cluster: the newest format that its members may use. See `docs/upgrading.md`.

@@ -4,20 +4,13 @@ import DqliteClient
 
 enum Color: String { case red }
 
-func mistakes(_ database: DqliteClient, mail: String, id: Int, batch: DqliteBatch) async throws {
-    // error: is deprecated: Interpolate values into the SQL
+func mistakes(_ database: DqliteClient, mail: String, id: Int) async throws {
+    // error: is unavailable: Interpolate values into the SQL
     try await database.execute("UPDATE u SET mail = ? WHERE id = 1", mail)
-    // error: is deprecated: Interpolate values into the SQL
+    // error: is unavailable: Interpolate values into the SQL
     try await database.execute("UPDATE u SET mail = ? WHERE id = ?", mail, id)
-    // error: is deprecated: Interpolate values into the SQL
+    // error: is unavailable: Interpolate values into the SQL
     _ = try await database.query("SELECT id FROM u WHERE mail = ?", "old")
-    // error: is deprecated: Interpolate values into the SQL
-    try await database.execute(batch, mail)
-    // error: is deprecated: Pass the caller's location with labels
-    try await database.withTransaction(.deferred, mail) { _ in }
-    // error: is deprecated: Pass the caller's location with labels
-    try await database.withOptimisticTransaction(mail) { _, _ in }
-
     // error: is unavailable: Interpolate values into the SQL
     try await database.execute("DELETE FROM u WHERE id = ?", [1])
     // error: is unavailable: Interpolate values into the SQL

@@ -46,18 +46,6 @@ struct MissingValueTests {
         }
     }
 
-    @available(*, deprecated)
-    @Test func valueAfterTheSQLIsNeitherStoredAsNullNorLogged() async throws {
-        try await Route.ownNode.with { client, witness async throws in
-            try await client.execute("INSERT INTO t VALUES (\(1))", "Wrapper.swift", 7)
-            await self.expectRefusal { try await client.execute("UPDATE t SET n = ?", "secret") }
-            await self.expectRefusal { _ = try await client.query("SELECT ?, ?", "secret", 1) }
-            #expect(try await witness.numbers() == [1])
-            let error = await #expect(throws: DqliteError.self) { try await client.query("NO", "Wrapper.swift", 7) }
-            #expect(error?.file == "Wrapper.swift" && error?.line == 7)
-        }
-    }
-
     @Test func largeRealIsNotInfinite() async throws {
         try await Route.ownNode.with { client, _ async throws in
             for number in [1e300, -1e300] {

@@ -4,7 +4,6 @@ public struct DqliteNodeError: Error, Hashable, Sendable, CustomStringConvertibl
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         enum Kind: String {
             case invalidConfiguration, address, dataDirectory, locked, identity, engine, stopped, cluster, backup
-            case configurationExists
         }
         private let kind: Kind
         init(_ kind: Kind) { self.kind = kind }
