@@ -44,7 +44,7 @@ struct NodeRequests: Sendable {
     }
 
     private func ask<Answer: ResponseMessage>(
-        _ message: some AnyRequestMessage, port: Int, for answer: Answer.Type, revision: UInt8 = 0,
+        _ message: some RequestMessage, port: Int, for answer: Answer.Type, revision: UInt8 = 0,
         timeout: TimeAmount = .seconds(2)
     ) async throws -> Answer {
         var request = ByteBuffer(integer: Preface.dqlite, endianness: .little)

@@ -17,7 +17,7 @@ extension SwiftGenerator {
 
     func choice(_ message: Message, _ writer: inout SourceWriter) {
         let head = "enum \(message.name.simpleName): Hashable, Sendable"
-        self.declare(message.name, isInternal: message.isInternal, comment: message.comment, head, &writer) { writer in
+        self.declare(message.name, of: message.file, comment: message.comment, head, &writer) { writer in
             for field in self.ordered(message) {
                 writer.documentation(field.comment)
                 writer.line("case \(Naming.declared(field.swiftName))\(field.payload(view: false))")

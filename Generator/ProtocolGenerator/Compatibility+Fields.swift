@@ -48,7 +48,7 @@ extension Compatibility {
             + "to \(self.description(of: same, in: now))"
         // If a field has another name but the same type and form, it was renamed, unless one of the names belongs to
         // another field.
-        let isSameType = self.match.translated(field.type) == same.type && field.isRepeated == same.isRepeated
+        let isSameType = field.type == same.type && field.isRepeated == same.isRepeated
         let isSameForm = self.renamedCount(field.native, of: locked, now) == same.native
         let isOther = namesake != nil || locked.fields.contains { $0.name == same.name }
         if field.name != same.name, isOther || !isSameType || !isSameForm {
@@ -65,7 +65,7 @@ extension Compatibility {
                 same.position,
                 "field \(field.number) of \(now.name) was renamed from `\(field.name)` to `\(same.name)`")
         }
-        if self.match.translated(field.type) != same.type {
+        if field.type != same.type {
             self.breaksWire(same.typePosition, "\(change); a field must keep its type")
         } else if field.isRepeated != same.isRepeated {
             self.breaksWire(same.typePosition, "\(change); a field must stay repeated or singular")
@@ -121,8 +121,8 @@ extension Compatibility {
 
     /// Reports the first field that has moved among the parameters of the message's public initializer.
     mutating func compareInitializers(_ locked: Message, _ now: Message) {
-        guard !locked.isInternal else { return }
-        let released: [Int] = locked.storedFields.filter { !$0.isAdded }.map(\.number)
+        guard self.schema.clientPaths.contains(now.file) else { return }
+        let released: [Int] = locked.storedFields.map(\.number)
         let fields: [Field] = now.storedFields.filter { released.contains($0.number) }
         let kept: [Int] = released.filter(fields.map(\.number).contains)
         guard let (field, _) = zip(fields, kept).first(where: { $0.number != $1 }) else { return }

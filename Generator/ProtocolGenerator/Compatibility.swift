@@ -1,7 +1,6 @@
 /// Compares the current schema with the released schema, which the lock file records.
 ///
-/// ``CompatibilityMatch`` matches the messages and enumerations of both schemas. Fields and values are matched by
-/// number.
+/// Messages and enumerations are matched by name, and fields and values by number.
 struct Compatibility {
     /// A difference between the released and the current schema.
     struct Finding: Hashable, Comparable {
@@ -28,7 +27,6 @@ struct Compatibility {
 
     let lock: Schema
     let schema: Schema
-    let match: CompatibilityMatch
     private(set) var findings: [Finding] = []
 
     /// Returns all differences, sorted by severity and position.
@@ -42,7 +40,6 @@ struct Compatibility {
     private init(lock: Schema, schema: Schema) {
         self.lock = lock
         self.schema = schema
-        self.match = CompatibilityMatch(lock: lock, schema: schema)
     }
 
     mutating func breaksWire(_ position: SourcePosition, _ message: String) {
@@ -84,20 +81,16 @@ struct Compatibility {
 
     private mutating func compareEnumerations() {
         for locked in self.lock.enumerations {
-            guard let name = self.match.enumerations[locked.name], let now = self.schema.enumeration(name) else {
+            guard let now = self.schema.enumeration(locked.name) else {
                 if !self.isRetired(.enumeration(locked.name)) {
                     self.breaksWire(locked.position, "\(locked.name) was removed, but released versions use it")
                 }
                 continue
             }
-            if now.name != locked.name {
-                self.breaksSource(now.position, "\(locked.name) was renamed to \(now.name)")
-            }
             self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
             self.compare(locked, now)
         }
-        let known = Set(self.match.enumerations.values)
-        for now in self.schema.enumerations where !known.contains(now.name) {
+        for now in self.schema.enumerations where self.lock.enumeration(now.name) == nil {
             self.addition(now.position, "\(now.name) is new")
         }
     }
@@ -149,12 +142,9 @@ struct Compatibility {
 
     private mutating func compareMessages() {
         for locked in self.lock.messages {
-            guard let name = self.match.messages[locked.name], let now = self.schema.message(name) else {
+            guard let now = self.schema.message(locked.name) else {
                 self.reportRemoved(locked)
                 continue
-            }
-            if now.name != locked.name {
-                self.breaksSource(now.position, "\(locked.name) was renamed to \(now.name)")
             }
             self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
             self.compareOptions(locked.fixedOptions, now.fixedOptions, of: now.name, at: now.nativePosition)
@@ -169,8 +159,7 @@ struct Compatibility {
                 now: (now.reservedNumbers, now.reservedNames),
                 used: Dictionary(now.fields.map { ($0.number, $0.numberPosition) }) { first, _ in first })
         }
-        let known = Set(self.match.messages.values)
-        for now in self.schema.messages where !known.contains(now.name) {
+        for now in self.schema.messages where self.lock.message(now.name) == nil {
             let number = now.native.map { Lock.properties($0)[0] } ?? "plain"
             self.addition(now.position, "\(now.name)\(number == "plain" ? "" : ", \(number),") is new")
             self.checkNumberIsFree(of: now)
@@ -215,9 +204,7 @@ struct Compatibility {
         for message in self.lock.messages {
             for field in message.fields where field.type == type {
                 isUsed = true
-                guard let name = self.match.messages[message.name], let now = self.schema.message(name) else {
-                    continue
-                }
+                guard let now = self.schema.message(message.name) else { continue }
                 if now.fields.contains(where: { $0.number == field.number }) { return false }
             }
         }
@@ -258,7 +245,7 @@ struct Compatibility {
     }
 
     private mutating func compareResponses(_ locked: Message, _ now: Message) {
-        let was = locked.response.map { self.match.messages[$0] ?? $0 }
+        let was = locked.response
         guard was != now.response else { return }
         self.breaksWire(
             now.nativePosition,
@@ -271,7 +258,7 @@ struct Compatibility {
         let owner = self.lock.messages.first { locked in
             locked.native?.frame == native.frame && locked.native?.legacy == native.legacy
         }
-        guard let owner, self.match.messages[owner.name] != now.name else { return }
+        guard let owner, owner.name != now.name else { return }
         self.breaksWire(
             now.nativePosition,
             "\(self.frame(of: now)) changed from \(owner.name) to \(now.name); a number must not be reused")

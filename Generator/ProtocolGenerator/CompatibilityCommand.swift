@@ -11,8 +11,8 @@ struct CompatibilityCommand: ParsableCommand {
             code that uses the generated types, or a removal with `reserved`. A note is an addition.
 
             Fields are matched by number, and messages by name. A field with another name but the same type and form \
-            was renamed, unless the old name still exists. A removed message was renamed if a new message has the same \
-            number in the dqlite encoding, is used by the same field, or has the same fields.
+            was renamed, unless the old name still exists. A renamed message counts as removed, so record the lock \
+            after such a rename.
             """)
 
     @OptionGroup var input: SchemaOptions
@@ -20,11 +20,12 @@ struct CompatibilityCommand: ParsableCommand {
     @Flag(help: "Treat renames and removals as errors.")
     var strict = false
 
-    private var lock: String { self.input.lock }
+    @Option(help: "The lock file.", completion: .file())
+    var lock = "schema/schema.lock"
 
     func run() throws {
         let schema = try self.input.schema()
-        guard let text = try self.input.lockText() else {
+        guard let text = try? String(contentsOfFile: self.lock, encoding: .utf8) else {
             FileHandle.standardError.write(
                 Data("\(self.lock):1:1: error: cannot read this file; scripts/check-schema --record writes it\n".utf8))
             throw ExitCode.failure

@@ -56,7 +56,6 @@ struct FieldDescriptor {
     var oneofIndex: Int?
     var isProto3Optional = false
     var packed: Bool?
-    var isDeprecated = false
     /// The full name of the message that an extension extends.
     var extendee = ""
     /// The encoded FieldOptions.
@@ -245,7 +244,6 @@ extension FieldDescriptor {
         while let key = try reader.nextKey() {
             switch key {
             case .varint(2): self.packed = try reader.varint() != 0
-            case .varint(3): self.isDeprecated = try reader.varint() != 0
             case _ where key & 7 == 0: self.flags[Int(key >> 3)] = try reader.varint()
             case _ where key & 7 == 2: self.options[Int(key >> 3), default: []] += Array(try reader.bytes())
             default: try reader.skip(key)

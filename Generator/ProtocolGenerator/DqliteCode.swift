@@ -351,7 +351,7 @@ extension SwiftGenerator {
         }
         return fields
             + message.oneofs.map { oneof in
-                ("self.\(oneof.anyName) != nil", "protobufOnly", "\(message.name).\(oneof.swiftName)")
+                ("self.\(oneof.swiftName) != nil", "protobufOnly", "\(message.name).\(oneof.swiftName)")
             }
     }
 
@@ -389,7 +389,7 @@ extension SwiftGenerator {
                         ? "message.\(name) = message.\(name).map { $0.reduced(to: revision) }"
                         : "message.\(name) = message.\(name).reduced(to: revision)")
             }
-            for oneof in message.oneofs { writer.line("message.\(oneof.anyName) = nil") }
+            for oneof in message.oneofs { writer.line("message.\(oneof.swiftName) = nil") }
             writer.line("return message")
         }
     }

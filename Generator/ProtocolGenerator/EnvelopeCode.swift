@@ -5,9 +5,11 @@ enum Envelope: String, CaseIterable {
     case request = "Request"
     case response = "Response"
 
+    /// The numbers from here on are for the messages that only the protobuf encoding has.
+    static let firstProtobufOnlyNumber: Int = 300
+
     var name: String { self.rawValue }
     var kindName: String { "\(self.name)Kind" }
-    var anyKindName: String { "Any\(self.kindName)" }
     var headerName: String { "\(self.name)Header" }
     var description: String { self.name.lowercased() }
 
@@ -24,30 +26,22 @@ enum Envelope: String, CaseIterable {
 }
 
 extension SwiftGenerator {
-    /// Writes the public enumeration of the first releases' requests or responses, and that of all of them.
+    /// Writes the enumeration of all requests or all responses.
     func kinds(_ envelope: Envelope, _ message: Message, _ writer: inout SourceWriter) {
         let fields = message.fields.filter { $0.oneof != nil }
         writer.documentation(
             "The kinds of \(envelope.description)s in ``\(envelope.name)/Body-swift.enum``. The raw value is the "
                 + "number of the field in ``\(envelope.name)``.")
-        self.kinds(fields.filter { !$0.isAdded }, of: envelope, prefix: "", &writer)
-        writer.line()
-        writer.documentation("The kinds of all \(envelope.description)s.")
-        self.kinds(fields, of: envelope, prefix: "Any", &writer)
-    }
-
-    private func kinds(_ fields: [Field], of envelope: Envelope, prefix: String, _ writer: inout SourceWriter) {
-        let name = prefix + envelope.kindName
-        writer.block("\(prefix.isEmpty ? "public" : Self.internalAccess) enum \(name): UInt32, MessageKind") { writer in
+        writer.block("public enum \(envelope.kindName): UInt32, MessageKind") { writer in
             for field in fields {
                 writer.documentation("``\(field.swiftElement)``.")
                 writer.line("case \(Naming.declared(field.swiftName)) = \(field.number)")
             }
         }
         writer.line()
-        writer.block("extension \(name)") { writer in
+        writer.block("extension \(envelope.kindName)") { writer in
             writer.documentation("The type of the message.")
-            writer.block("public var message: any \(prefix)\(envelope.name)Message.Type") { writer in
+            writer.block("public var message: any \(envelope.name)Message.Type") { writer in
                 writer.line("switch self {")
                 for field in fields { writer.line("case .\(field.swiftName): \(field.swiftElement).self") }
                 writer.line("}")
@@ -58,7 +52,7 @@ extension SwiftGenerator {
     /// Writes the properties of the enum with all bodies of an envelope.
     func facts(of members: [Field], in envelope: Envelope, _ writer: inout SourceWriter) {
         writer.documentation("The message.")
-        writer.block("package var message: any Any\(envelope.name)Message") { writer in
+        writer.block("public var message: any \(envelope.name)Message") { writer in
             self.cases(of: members, &writer) { _ in "value" }
         }
         guard envelope == .request else { return }
@@ -84,13 +78,7 @@ extension SwiftGenerator {
                 writer.line("public var \(name): \(field.swiftType) = \(self.defaultValue(of: field))")
             }
             writer.documentation("The kind of the body, or `nil` if there is no body or if its kind is unknown.")
-            writer.line("\(Self.internalAccess) var anyKind: \(envelope.anyKindName)?")
-            writer.documentation("The kind of the body, or `nil` if it is none of these kinds.")
-            writer.block("@inlinable public var kind: \(envelope.kindName)?") { writer in
-                writer.line("get { self.anyKind.flatMap { \(envelope.kindName)(rawValue: $0.rawValue) } }")
-                writer.line(
-                    "set { self.anyKind = newValue.flatMap { \(envelope.anyKindName)(rawValue: $0.rawValue) } }")
-            }
+            writer.line("public var kind: \(envelope.kindName)?")
             writer.documentation("The position of the body in the bytes of the envelope.")
             writer.line("public var body = 0..<0")
             writer.documentation(
@@ -116,14 +104,8 @@ extension SwiftGenerator {
             writer.documentation("Copies the fields of an envelope that is not encoded. ``body`` stays empty.")
             writer.line("@inlinable")
             writer.block("public init(_ envelope: Request, kind: \(envelope.kindName))") { writer in
-                writer.line("self.init(envelope, anyKind: nil)")
-                writer.line("self.kind = kind")
-            }
-            writer.line()
-            writer.line("@inlinable")
-            writer.block("package init(_ envelope: Request, anyKind: \(envelope.anyKindName)?)") { writer in
                 for field in fields { writer.line("self.\(field.swiftName) = envelope.\(field.swiftName)") }
-                writer.line("self.anyKind = anyKind")
+                writer.line("self.kind = kind")
             }
         }
     }
@@ -139,10 +121,10 @@ extension SwiftGenerator {
             }
             writer.line("default:")
             writer.indented { writer in
-                writer.block("if let kind = \(envelope.anyKindName)(protobufKey: key)") { writer in
+                writer.block("if let kind = \(envelope.kindName)(protobufKey: key)") { writer in
                     writer.line("let size = try reader.bytes().count")
-                    writer.line("self.isBodySplit = self.anyKind == kind")
-                    writer.line("self.anyKind = kind")
+                    writer.line("self.isBodySplit = self.kind == kind")
+                    writer.line("self.kind = kind")
                     writer.line("self.body = (reader.offset - size)..<reader.offset")
                 }
                 writer.replaceLastLine(with: "} else {")
@@ -162,14 +144,12 @@ extension SwiftGenerator {
     /// Writes the properties that describe a request or response, such as its kind.
     func facts(of message: Message, _ envelope: Envelope, _ field: Field, _ writer: inout SourceWriter) {
         let name = field.swiftName
-        if !field.isAdded { writer.line("@inlinable public static var kind: \(envelope.kindName) { .\(name) }") }
-        writer.line("@inlinable package static var anyKind: \(envelope.anyKindName) { .\(name) }")
+        writer.line("@inlinable public static var kind: \(envelope.kindName) { .\(name) }")
         guard envelope == .request else {
             let isInHeader = message.native?.revisionByRequest != true
             return writer.line("@inlinable public static var revisionIsInHeader: Bool { \(isInHeader) }")
         }
-        if !field.isAdded { writer.line("@inlinable public var body: Request.Body { .\(name)(self) }") }
-        writer.line("@inlinable package var anyBody: Request.AnyBody { .\(name)(self) }")
+        writer.line("@inlinable public var body: Request.Body { .\(name)(self) }")
         let option = message.nativeOption ?? NativeMessage()
         writer.line("@inlinable public static var needsDatabase: Bool { \(option.needsDatabase) }")
         writer.line("@inlinable public static var mayWrite: Bool { \(option.writes) }")

@@ -31,14 +31,6 @@ struct SchemaOptions: ParsableArguments {
     )
     var schemaRoot: String
 
-    @Option(help: "The lock file. If it does not exist, the whole schema counts as released.", completion: .file())
-    var lock = "schema/schema.lock"
-
-    /// The text of the lock file, or `nil` if there is none.
-    func lockText() throws -> String? {
-        FileManager.default.fileExists(atPath: self.lock) ? try String(contentsOfFile: self.lock, encoding: .utf8) : nil
-    }
-
     /// Reads the schema. If it contains errors, prints them to standard error, one per line, and exits.
     func schema() throws -> Schema {
         guard let data = FileManager.default.contents(atPath: self.descriptorSet) else {
@@ -46,8 +38,7 @@ struct SchemaOptions: ParsableArguments {
         }
         let bytes = Array(data)
         do {
-            let released = try self.lockText().map { try LockReader.schema(from: $0, name: self.lock) }
-            return try Schema(descriptorSet: bytes, root: self.schemaRoot, released: released)
+            return try Schema(descriptorSet: bytes, root: self.schemaRoot)
         } catch let errors as SchemaErrors {
             FileHandle.standardError.write(Data((errors.description + "\n").utf8))
             throw ExitCode.failure

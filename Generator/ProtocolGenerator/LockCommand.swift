@@ -7,8 +7,11 @@ struct LockCommand: ParsableCommand {
 
     @OptionGroup var input: SchemaOptions
 
+    @Option(help: "The lock file.", completion: .file())
+    var lock = "schema/schema.lock"
+
     func run() throws {
-        try writeIfChanged(Lock.text(of: try self.input.schema()), to: URL(filePath: self.input.lock))
+        try writeIfChanged(Lock.text(of: try self.input.schema()), to: URL(filePath: self.lock))
     }
 }
 

@@ -28,8 +28,7 @@ struct LockReader {
 
     private mutating func read(_ content: Substring, isMember: Bool) -> Bool {
         if isMember, content.hasPrefix("file ") || content.hasPrefix("option ") { return self.detail(content) }
-        let (start, all) = Self.split(content)
-        let (isInternal, properties) = (all.contains("internal"), all.filter { $0 != "internal" })
+        let (start, properties) = Self.split(content)
         let words = start.split(separator: " ")
         guard isMember else {
             guard words.count == 2 else { return false }
@@ -39,14 +38,12 @@ struct LockReader {
                 self.enumerations.append(Enumeration())
                 self.enumerations[self.enumerations.count - 1].name = String(words[1])
                 self.enumerations[self.enumerations.count - 1].position = self.position
-                self.enumerations[self.enumerations.count - 1].isInternal = isInternal
                 return properties.isEmpty
             case "message":
                 self.isInMessage = true
                 var message = Message()
                 message.name = String(words[1])
                 message.position = self.position
-                message.isInternal = isInternal
                 if !properties.isEmpty {
                     guard let native = Self.nativeMessage(properties) else { return false }
                     message.nativeOption = native
@@ -59,7 +56,7 @@ struct LockReader {
         if words.first == "reserved" { return self.reserved(words.dropFirst()) }
         guard let number = words.first.flatMap({ Int($0) }) else { return false }
         return self.isInMessage
-            ? self.field(number, words.dropFirst(), all) : self.value(number, words.dropFirst(), isInternal)
+            ? self.field(number, words.dropFirst(), properties) : self.value(number, words.dropFirst())
     }
 
     /// Reads the file of the last type, or an option of the last message or field.
@@ -78,10 +75,10 @@ struct LockReader {
         return true
     }
 
-    private mutating func value(_ number: Int, _ words: ArraySlice<Substring>, _ isInternal: Bool) -> Bool {
+    private mutating func value(_ number: Int, _ words: ArraySlice<Substring>) -> Bool {
         guard words.count == 1, let name = words.first, !self.enumerations.isEmpty else { return false }
         self.enumerations[self.enumerations.count - 1].cases.append(
-            EnumerationCase(name: String(name), number: number, position: self.position, isInternal: isInternal))
+            EnumerationCase(name: String(name), number: number, position: self.position))
         return true
     }
 
@@ -205,8 +202,6 @@ struct LockReader {
             case "constant": native?.constant = argument.flatMap { UInt64($0) }
             case "text": field.isText = true
             case "unit": field.isUnit = true
-            case "added": field.isAdded = true
-            case "internal": field.isInternal = true
             default:
                 guard let form = Form.allCases.first(where: { $0.name == property }) else { return false }
                 native = NativeField(form: form)

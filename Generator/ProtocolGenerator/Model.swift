@@ -78,8 +78,6 @@ extension String {
 struct Message {
     /// The name without the package. That of a nested message has the form `Outer.Inner`.
     var name = ""
-    /// Whether the Swift type is `package` instead of public. See ``Schema/applying(_:)``.
-    var isInternal = false
     var comment = ""
     /// The position of the name.
     var position = SourcePosition()
@@ -140,13 +138,8 @@ struct Field {
     var isText = false
     /// Whether a field of a oneof has no value in Swift.
     var isUnit = false
-    /// Whether the field is in no public initializer and no public enum. See ``Schema/applying(_:)``.
-    var isAdded = false
-    /// Whether the Swift property is `package` instead of public.
-    var isInternal = false
     /// The option `native`, or `nil` if the field exists only in the protobuf encoding.
     var native: NativeField?
-    var isDeprecated = false
     /// The options that must not change after a release, by name.
     var fixedOptions: [String: String] = [:]
 
@@ -214,8 +207,6 @@ enum ScalarType: Int {
 struct Enumeration {
     /// The name without the package. That of a nested enumeration has the form `Outer.Inner`.
     var name = ""
-    /// Whether the Swift type is `package` instead of public.
-    var isInternal = false
     var comment = ""
     var position = SourcePosition()
     var cases: [EnumerationCase] = []
@@ -231,8 +222,6 @@ struct EnumerationCase {
     var number = 0
     var comment = ""
     var position = SourcePosition()
-    /// Whether the Swift property is `package` instead of public.
-    var isInternal = false
 }
 
 /// The enumeration `Right` of options.proto, with the same numbers.

@@ -2,13 +2,10 @@ import DqliteWire
 
 extension Schema {
     /// Reads and validates a descriptor set. In errors, `root` precedes the paths of files, unless it is empty.
-    ///
-    /// - Parameter released: The content of the lock, or `nil` to treat the whole schema as released.
-    init(descriptorSet bytes: [UInt8], root: String, released: Schema? = nil) throws {
+    init(descriptorSet bytes: [UInt8], root: String) throws {
         let set = try DescriptorSet(bytes)
         var builder = ModelBuilder(root: root)
-        let built = builder.build(set)
-        let schema = released.map(built.applying) ?? built
+        let schema = builder.build(set)
         guard !schema.files.isEmpty else {
             let position = SourcePosition(file: root.isEmpty ? "schema" : root)
             throw SchemaErrors(errors: [
@@ -140,7 +137,6 @@ struct ModelBuilder {
         result.number = field.number
         result.comment = self.comment(path)
         result.isRepeated = field.isRepeated
-        result.isDeprecated = field.isDeprecated
         result.fixedOptions = self.options.fixedOptions(in: field.allOptions, of: "FieldOptions")
         result.isOptional = field.isProto3Optional
         result.oneof = field.isProto3Optional ? nil : field.oneofIndex

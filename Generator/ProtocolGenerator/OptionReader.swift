@@ -9,7 +9,7 @@ struct OptionReader {
         "native_message.revision", "native_message.revision_by_request", "native_message.padded",
         "native_message.slack", "native_message.legacy", "native_message.answers", "native_message.protobuf_only",
         "native.form", "native.since", "native.trailing", "native.padding", "native.count", "native.constant", "text",
-        "unit", "deprecated",
+        "unit",
     ]
 
     /// The fields of each message, including its extensions, by its full name.

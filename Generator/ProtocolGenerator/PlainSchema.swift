@@ -65,9 +65,7 @@ struct PlainSchema {
             let indent = open == nil ? 1 : 2
             let label = field.isRepeated ? "repeated " : ""
             body += Self.comment(field.comment, indent: indent)
-            let line =
-                "\(label)\(field.type) \(field.name) = \(field.number)"
-                + (field.isDeprecated ? " [deprecated = true];" : ";")
+            let line = "\(label)\(field.type) \(field.name) = \(field.number);"
             body.append(Self.spaces(indent) + (field.isOptional ? "oneof \(field.presenceName) { \(line) }" : line))
         }
         if open != nil { body.append("  }") }

@@ -232,7 +232,7 @@ extension SwiftGenerator {
     func protobuf(_ message: Message, _ writer: inout SourceWriter) {
         let fields = message.fields.filter { $0.oneof == nil }.sorted { $0.number < $1.number }
             .map { ProtobufField(field: $0, message: message, schema: self.schema) }
-        let oneofs = message.oneofs.map(\.anyName)
+        let oneofs = message.oneofs.map(\.swiftName)
         writer.block("extension \(message.name): ProtobufMessage") { writer in
             self.protobufSize(fields, oneofs, &writer)
             writer.line()
@@ -301,7 +301,7 @@ extension SwiftGenerator {
     private func decodeOneofs(_ message: Message, _ writer: inout SourceWriter) {
         writer.line("default:")
         for (index, oneof) in message.oneofs.enumerated() {
-            let (name, type) = (oneof.anyName, oneof.anyTypeName)
+            let (name, type) = (oneof.swiftName, oneof.typeName)
             let condition = "if let member = try \(type)(protobuf: &reader, key: key, after: self.\(name)) {"
             writer.indented { writer in
                 if index > 0 {

@@ -101,14 +101,11 @@ struct SwiftGenerator {
         let membership = Envelope.allCases.lazy.compactMap { envelope in
             envelope.field(of: message, in: self.schema).map { (envelope: envelope, field: $0) }
         }.first
-        var bases = ["WireMessage"]
-        if let (envelope, field) = membership {
-            // The public protocols name a case of the public enums.
-            let base = message.response == nil ? "\(envelope.name)Message" : "RequestWithResponse"
-            bases = (field.isAdded ? bases : [base]) + ["Any" + base]
-        }
+        let base: String =
+            membership.map { message.response == nil ? "\($0.envelope.name)Message" : "RequestWithResponse" }
+            ?? "WireMessage"
         writer.line()
-        writer.block("extension \(message.name): \(bases.joined(separator: ", "))") { writer in
+        writer.block("extension \(message.name): \(base)") { writer in
             writer.line("@inlinable public static var messageName: StaticString { \"\(message.name)\" }")
             guard let (envelope, field) = membership else { return }
             if let response = message.response { writer.line("public typealias Response = \(response)") }

@@ -57,20 +57,22 @@ extension Schema {
 }
 
 extension SwiftGenerator {
-    /// The modifiers of a declaration that is not public. Inlinable code can still use it.
-    static let internalAccess = "@usableFromInline package"
-
     /// Declares a type, in an extension if it is nested.
     ///
-    /// - Parameter head: The declaration without its modifiers. The members of an internal type are written as public
-    ///   ones, which gives them the access of the type.
+    /// Only the types that clients use are public, so the formats of Raft and of the disk do not become API.
+    ///
+    /// - Parameters:
+    ///   - file: The path of the schema's file that defines the type.
+    ///   - head: The declaration without its modifiers. The members of a `package` type are written as public ones,
+    ///     which gives them the access of the type.
     func declare(
-        _ name: String, isInternal: Bool, comment: String, _ head: String, _ writer: inout SourceWriter,
+        _ name: String, of file: String, comment: String, _ head: String, _ writer: inout SourceWriter,
         _ body: (inout SourceWriter) -> Void
     ) {
+        let access: String = self.schema.clientPaths.contains(file) ? "public" : "@usableFromInline package"
         func write(_ writer: inout SourceWriter) {
             writer.documentation(comment)
-            writer.block("\(isInternal ? Self.internalAccess : "public") \(head)", body)
+            writer.block("\(access) \(head)", body)
         }
         guard let outer = name.outerName else { return write(&writer) }
         writer.block("extension \(outer)") { write(&$0) }
@@ -98,9 +100,9 @@ extension SwiftGenerator {
 
     func structure(_ message: Message, _ writer: inout SourceWriter) {
         let head = "struct \(message.name.simpleName): Hashable, Sendable"
-        self.declare(message.name, isInternal: message.isInternal, comment: message.comment, head, &writer) { writer in
+        self.declare(message.name, of: message.file, comment: message.comment, head, &writer) { writer in
             for index in message.oneofs.indices {
-                self.enumerations(for: index, of: message, &writer)
+                self.enumeration(for: index, of: message, &writer)
                 writer.line()
             }
             var parameters: [String] = []
@@ -108,17 +110,14 @@ extension SwiftGenerator {
             for field in message.storedFields {
                 writer.documentation(field.comment)
                 let name = Naming.declared(field.swiftName)
-                let property = "\(field.isInternal ? Self.internalAccess : "public") var \(name): \(field.swiftType)"
-                writer.line(field.isAdded ? "\(property) = \(self.defaultValue(of: field))" : property)
-                if field.isAdded { continue }
+                writer.line("public var \(name): \(field.swiftType)")
                 let label = Naming.parameter(field.swiftName)
                 parameters.append("\(label): \(field.swiftType) = \(self.defaultValue(of: field))")
                 statements.append("self.\(field.swiftName) = \(name)")
             }
-            for (index, oneof) in message.oneofs.enumerated() {
+            for oneof in message.oneofs {
                 writer.documentation(oneof.comment)
-                writer.line("\(Self.internalAccess) var \(oneof.anyName): \(oneof.anyTypeName)?")
-                guard message.hasPublicEnum(for: index) else { continue }
+                writer.line("public var \(Naming.declared(oneof.swiftName)): \(oneof.typeName)?")
                 parameters.append("\(Naming.parameter(oneof.swiftName)): \(oneof.typeName)? = nil")
                 statements.append("self.\(oneof.swiftName) = \(Naming.declared(oneof.swiftName))")
             }
@@ -139,9 +138,7 @@ extension SwiftGenerator {
     func enumeration(_ enumeration: Enumeration, _ writer: inout SourceWriter) {
         let cases = enumeration.cases.map { ($0, Naming.enumerationCase($0.name, of: enumeration.name)) }
         let head = "struct \(enumeration.name.simpleName): RawRepresentable, Hashable, Sendable"
-        self.declare(enumeration.name, isInternal: enumeration.isInternal, comment: enumeration.comment, head, &writer)
-        {
-            writer in
+        self.declare(enumeration.name, of: enumeration.file, comment: enumeration.comment, head, &writer) { writer in
             writer.line("public var rawValue: UInt32")
             writer.line()
             writer.line("@inlinable")
@@ -149,8 +146,8 @@ extension SwiftGenerator {
             for (value, name) in cases {
                 writer.line()
                 writer.documentation(value.comment)
-                let (access, name) = (value.isInternal ? "package" : "public", Naming.declared(name))
-                writer.line("@inlinable \(access) static var \(name): Self { Self(rawValue: \(value.number)) }")
+                let name: String = Naming.declared(name)
+                writer.line("@inlinable public static var \(name): Self { Self(rawValue: \(value.number)) }")
             }
         }
         writer.line()

@@ -59,8 +59,7 @@ struct Validation {
 
     /// Type names that the generator, its target modules, or the generated files already use.
     private static let takenTypes: Set<String> = [
-        "Any", "AnyRequestKind", "AnyRequestMessage", "AnyRequestWithResponse", "AnyResponseKind", "AnyResponseMessage",
-        "Array", "Bool", "ByteBuffer", "Character", "Collection", "Comparable", "CustomStringConvertible", "Date",
+        "Any", "Array", "Bool", "ByteBuffer", "Character", "Collection", "Comparable", "CustomStringConvertible", "Date",
         "Double", "DqliteMessage",
         "DqliteRowsEncoder", "Duration", "Equatable", "Error", "Float", "FrameHeader", "Hashable", "Hasher", "Int",
         "Int32", "Int64", "Logger", "MessageKind", "Never", "Optional", "ParameterCursor", "ProtobufKey",
@@ -74,8 +73,7 @@ struct Validation {
     ]
     /// Member names that generated messages already use.
     private static let takenMembers: Set<String> = [
-        "anyBody", "body", "hash", "hashValue", "init", "lowestRevision", "newestRevision", "protobufEncodedSize",
-        "reduced",
+        "body", "hash", "hashValue", "init", "lowestRevision", "newestRevision", "protobufEncodedSize", "reduced",
         "responseRevision", "self", "type",
     ]
 
@@ -98,7 +96,7 @@ struct Validation {
             self.fail(position, "\(name) is not a valid type name; write it like ExecSQLRequest")
         }
         guard let outer = fullName.outerName.flatMap(self.schema.message) else { return }
-        if outer.oneofs.contains(where: { [$0.typeName, $0.anyTypeName].contains(name) }) {
+        if outer.oneofs.contains(where: { $0.typeName == name }) {
             self.fail(position, "the name \(name) is already used in Swift, for a oneof of \(outer.name)")
         }
         if self.isTopLevel(name) { self.fail(position, "in Swift, \(fullName) would hide \(name); use another name") }
@@ -124,19 +122,16 @@ struct Validation {
             }
             known[name] = field.name
         }
-        for (index, oneof) in message.oneofs.enumerated() where !message.isValue {
+        for oneof in message.oneofs where !message.isValue {
             if oneof.name.contains(where: \.isUppercase) || oneof.name.first?.isLetter != true {
                 self.fail(oneof.position, "\(oneof.name) is not a valid name for a oneof; write it like database_id")
             }
-            let isPublic = message.hasPublicEnum(for: index)
-            for name in [oneof.anyName] + (isPublic ? [oneof.swiftName] : []) {
-                if let other = known[name] {
-                    self.fail(oneof.position, "\(oneof.name) and \(other) have the same Swift name, \(name)")
-                }
-                known[name] = oneof.name
+            if let other = known[oneof.swiftName] {
+                self.fail(oneof.position, "\(oneof.name) and \(other) have the same Swift name, \(oneof.swiftName)")
             }
-            if self.isTopLevel(oneof.anyTypeName) {
-                self.fail(oneof.position, "in Swift, \(oneof.name) would hide \(oneof.anyTypeName); use another name")
+            known[oneof.swiftName] = oneof.name
+            if message.fields.contains(where: { $0.swiftElement == oneof.typeName }) {
+                self.fail(oneof.position, "in Swift, \(oneof.name) would hide \(oneof.typeName); use another name")
             }
         }
     }
@@ -226,9 +221,6 @@ struct Validation {
             }
             if native.since > 0 || native.trailing || native.padding > 0 || native.constant != nil {
                 self.fail(field.nativePosition, "a oneof cannot have `since`, `trailing`, `padding`, or `constant`")
-            }
-            if field.isAdded {
-                self.fail(field.position, "\(message.name) is a public enum in Swift, which cannot grow; use a message")
             }
             if field.number > 13 {
                 self.fail(field.numberPosition, "a type code must be at most 13; 14 and 15 mark the end of the rows")
@@ -359,7 +351,7 @@ struct Validation {
                     field.numberPosition,
                     "\(type) exists only in the protobuf encoding, but the numbers 20 to 275 belong to the dqlite "
                         + "encoding; use 300 or higher")
-            } else if member.isProtobufOnly, field.isAdded, field.number < 300 {
+            } else if member.isProtobufOnly, (14..<Envelope.firstProtobufOnlyNumber).contains(field.number) {
                 self.fail(field.numberPosition, "lower numbers are for the envelope's own fields; use 300 or higher")
             }
         }

@@ -4750,7 +4750,7 @@ const ProtobufCMessageDescriptor dqlite__delete_database_request__descriptor =
   (ProtobufCMessageInit) dqlite__delete_database_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[8] =
+static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors[1] =
 {
   {
     "format",
@@ -4764,105 +4764,14 @@ static const ProtobufCFieldDescriptor dqlite__cluster_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
-  {
-    "raise_version",
-    2,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, raise_version),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "reports_copy",
-    3,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, reports_copy),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "copy_index",
-    4,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_UINT64,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, copy_index),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "reads_pages",
-    5,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, reads_pages),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "lists_databases",
-    6,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, lists_databases),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "reports_status",
-    7,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ClusterRequest, reports_status),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "uploads",
-    8,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__ClusterRequest, n_uploads),
-    offsetof(Dqlite__ClusterRequest, uploads),
-    &dqlite__upload__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
 };
 static const unsigned dqlite__cluster_request__field_indices_by_name[] = {
-  3,   /* field[3] = copy_index */
   0,   /* field[0] = format */
-  5,   /* field[5] = lists_databases */
-  1,   /* field[1] = raise_version */
-  4,   /* field[4] = reads_pages */
-  2,   /* field[2] = reports_copy */
-  6,   /* field[6] = reports_status */
-  7,   /* field[7] = uploads */
 };
 static const ProtobufCIntRange dqlite__cluster_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 1 }
 };
 const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
 {
@@ -4872,7 +4781,7 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   "Dqlite__ClusterRequest",
   "dqlite",
   sizeof(Dqlite__ClusterRequest),
-  8,
+  1,
   dqlite__cluster_request__field_descriptors,
   dqlite__cluster_request__field_indices_by_name,
   1,  dqlite__cluster_request__number_ranges,
@@ -6089,7 +5998,7 @@ const ProtobufCMessageDescriptor dqlite__server__descriptor =
   (ProtobufCMessageInit) dqlite__server__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[7] =
+static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptors[1] =
 {
   {
     "servers",
@@ -6103,92 +6012,14 @@ static const ProtobufCFieldDescriptor dqlite__servers_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
-  {
-    "version",
-    2,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_UINT64,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ServersResponse, version),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "copies",
-    3,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__ServersResponse, n_copies),
-    offsetof(Dqlite__ServersResponse, copies),
-    &dqlite__copy_report__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "lists_databases",
-    4,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ServersResponse, lists_databases),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "databases",
-    5,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_STRING,
-    offsetof(Dqlite__ServersResponse, n_databases),
-    offsetof(Dqlite__ServersResponse, databases),
-    NULL,
-    &protobuf_c_empty_string,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "reports",
-    6,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__ServersResponse, n_reports),
-    offsetof(Dqlite__ServersResponse, reports),
-    &dqlite__node_report__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "accepts_upload",
-    7,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__ServersResponse, accepts_upload),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
 };
 static const unsigned dqlite__servers_response__field_indices_by_name[] = {
-  6,   /* field[6] = accepts_upload */
-  2,   /* field[2] = copies */
-  4,   /* field[4] = databases */
-  3,   /* field[3] = lists_databases */
-  5,   /* field[5] = reports */
   0,   /* field[0] = servers */
-  1,   /* field[1] = version */
 };
 static const ProtobufCIntRange dqlite__servers_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 1 }
 };
 const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
 {
@@ -6198,7 +6029,7 @@ const ProtobufCMessageDescriptor dqlite__servers_response__descriptor =
   "Dqlite__ServersResponse",
   "dqlite",
   sizeof(Dqlite__ServersResponse),
-  7,
+  1,
   dqlite__servers_response__field_descriptors,
   dqlite__servers_response__field_indices_by_name,
   1,  dqlite__servers_response__number_ranges,
@@ -7985,7 +7816,7 @@ const ProtobufCMessageDescriptor dqlite__database_digest__descriptor =
   (ProtobufCMessageInit) dqlite__database_digest__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[7] =
+static const ProtobufCFieldDescriptor dqlite__database_response__field_descriptors[5] =
 {
   {
     "database_id",
@@ -8036,30 +7867,6 @@ static const ProtobufCFieldDescriptor dqlite__database_response__field_descripto
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "shares_connections",
-    5,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__DatabaseResponse, shares_connections),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "serves_local_reads",
-    6,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__DatabaseResponse, serves_local_reads),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "features",
     7,
     PROTOBUF_C_LABEL_REPEATED,
@@ -8076,15 +7883,14 @@ static const unsigned dqlite__database_response__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   0,   /* field[0] = database_id */
   1,   /* field[1] = exactly_once_session */
-  6,   /* field[6] = features */
+  4,   /* field[4] = features */
   3,   /* field[3] = heartbeat_interval_ms */
-  5,   /* field[5] = serves_local_reads */
-  4,   /* field[4] = shares_connections */
 };
-static const ProtobufCIntRange dqlite__database_response__number_ranges[1 + 1] =
+static const ProtobufCIntRange dqlite__database_response__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 7, 4 },
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
 {
@@ -8094,10 +7900,10 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   "Dqlite__DatabaseResponse",
   "dqlite",
   sizeof(Dqlite__DatabaseResponse),
-  7,
+  5,
   dqlite__database_response__field_descriptors,
   dqlite__database_response__field_indices_by_name,
-  1,  dqlite__database_response__number_ranges,
+  2,  dqlite__database_response__number_ranges,
   (ProtobufCMessageInit) dqlite__database_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

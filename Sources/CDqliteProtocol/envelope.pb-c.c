@@ -187,51 +187,6 @@ void   dqlite__close_session_request__free_unpacked
   assert(message->base.descriptor == &dqlite__close_session_request__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-void   dqlite__batch_request__init
-                     (Dqlite__BatchRequest         *message)
-{
-  static const Dqlite__BatchRequest init_value = DQLITE__BATCH_REQUEST__INIT;
-  *message = init_value;
-}
-size_t dqlite__batch_request__get_packed_size
-                     (const Dqlite__BatchRequest *message)
-{
-  assert(message->base.descriptor == &dqlite__batch_request__descriptor);
-  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
-}
-size_t dqlite__batch_request__pack
-                     (const Dqlite__BatchRequest *message,
-                      uint8_t       *out)
-{
-  assert(message->base.descriptor == &dqlite__batch_request__descriptor);
-  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
-}
-size_t dqlite__batch_request__pack_to_buffer
-                     (const Dqlite__BatchRequest *message,
-                      ProtobufCBuffer *buffer)
-{
-  assert(message->base.descriptor == &dqlite__batch_request__descriptor);
-  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
-}
-Dqlite__BatchRequest *
-       dqlite__batch_request__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data)
-{
-  return (Dqlite__BatchRequest *)
-     protobuf_c_message_unpack (&dqlite__batch_request__descriptor,
-                                allocator, len, data);
-}
-void   dqlite__batch_request__free_unpacked
-                     (Dqlite__BatchRequest *message,
-                      ProtobufCAllocator *allocator)
-{
-  if(!message)
-    return;
-  assert(message->base.descriptor == &dqlite__batch_request__descriptor);
-  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
-}
 void   dqlite__response__init
                      (Dqlite__Response         *message)
 {
@@ -322,97 +277,7 @@ void   dqlite__blocked_response__free_unpacked
   assert(message->base.descriptor == &dqlite__blocked_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-void   dqlite__batch_result__init
-                     (Dqlite__BatchResult         *message)
-{
-  static const Dqlite__BatchResult init_value = DQLITE__BATCH_RESULT__INIT;
-  *message = init_value;
-}
-size_t dqlite__batch_result__get_packed_size
-                     (const Dqlite__BatchResult *message)
-{
-  assert(message->base.descriptor == &dqlite__batch_result__descriptor);
-  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
-}
-size_t dqlite__batch_result__pack
-                     (const Dqlite__BatchResult *message,
-                      uint8_t       *out)
-{
-  assert(message->base.descriptor == &dqlite__batch_result__descriptor);
-  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
-}
-size_t dqlite__batch_result__pack_to_buffer
-                     (const Dqlite__BatchResult *message,
-                      ProtobufCBuffer *buffer)
-{
-  assert(message->base.descriptor == &dqlite__batch_result__descriptor);
-  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
-}
-Dqlite__BatchResult *
-       dqlite__batch_result__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data)
-{
-  return (Dqlite__BatchResult *)
-     protobuf_c_message_unpack (&dqlite__batch_result__descriptor,
-                                allocator, len, data);
-}
-void   dqlite__batch_result__free_unpacked
-                     (Dqlite__BatchResult *message,
-                      ProtobufCAllocator *allocator)
-{
-  if(!message)
-    return;
-  assert(message->base.descriptor == &dqlite__batch_result__descriptor);
-  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
-}
-void   dqlite__batch_response__init
-                     (Dqlite__BatchResponse         *message)
-{
-  static const Dqlite__BatchResponse init_value = DQLITE__BATCH_RESPONSE__INIT;
-  *message = init_value;
-}
-size_t dqlite__batch_response__get_packed_size
-                     (const Dqlite__BatchResponse *message)
-{
-  assert(message->base.descriptor == &dqlite__batch_response__descriptor);
-  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
-}
-size_t dqlite__batch_response__pack
-                     (const Dqlite__BatchResponse *message,
-                      uint8_t       *out)
-{
-  assert(message->base.descriptor == &dqlite__batch_response__descriptor);
-  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
-}
-size_t dqlite__batch_response__pack_to_buffer
-                     (const Dqlite__BatchResponse *message,
-                      ProtobufCBuffer *buffer)
-{
-  assert(message->base.descriptor == &dqlite__batch_response__descriptor);
-  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
-}
-Dqlite__BatchResponse *
-       dqlite__batch_response__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data)
-{
-  return (Dqlite__BatchResponse *)
-     protobuf_c_message_unpack (&dqlite__batch_response__descriptor,
-                                allocator, len, data);
-}
-void   dqlite__batch_response__free_unpacked
-                     (Dqlite__BatchResponse *message,
-                      ProtobufCAllocator *allocator)
-{
-  if(!message)
-    return;
-  assert(message->base.descriptor == &dqlite__batch_response__descriptor);
-  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
-}
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[59] =
 {
   {
     "request_id",
@@ -559,18 +424,6 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "batch",
-    13,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__Request, body_case),
-    offsetof(Dqlite__Request, batch),
-    &dqlite__batch_request__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "in_transaction",
     14,
     PROTOBUF_C_LABEL_NONE,
@@ -592,18 +445,6 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
     NULL,
     &protobuf_c_empty_string,
     0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "resolve_after",
-    19,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_UINT64,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__Request, resolve_after),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -844,18 +685,6 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
     &dqlite__weight_request__descriptor,
     NULL,
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "exactly_once_acknowledged",
-    276,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_UINT64,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__Request, exactly_once_acknowledged),
-    NULL,
-    NULL,
-    0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
@@ -1111,18 +940,6 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "awaits_change",
-    1004,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__Request, awaits_change),
-    NULL,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_DEPRECATED,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
     "accepts_early_response",
     1005,
     PROTOBUF_C_LABEL_NONE,
@@ -1172,78 +989,76 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[63] =
   },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  59,   /* field[59] = accepts_early_response */
-  28,   /* field[28] = add */
-  29,   /* field[29] = assign */
-  46,   /* field[46] = atomic_batch */
-  45,   /* field[45] = await_change */
-  58,   /* field[58] = awaits_change */
-  12,   /* field[12] = batch */
-  51,   /* field[51] = begin_turn */
+  55,   /* field[55] = accepts_early_response */
+  26,   /* field[26] = add */
+  27,   /* field[27] = assign */
+  43,   /* field[43] = atomic_batch */
+  42,   /* field[42] = await_change */
+  48,   /* field[48] = begin_turn */
   9,   /* field[9] = cancel */
-  17,   /* field[17] = client */
+  15,   /* field[15] = client */
   11,   /* field[11] = close_session */
-  32,   /* field[32] = cluster */
-  27,   /* field[27] = connect */
-  14,   /* field[14] = database */
-  37,   /* field[37] = delete_database */
-  34,   /* field[34] = describe */
-  31,   /* field[31] = dump */
-  48,   /* field[48] = end_session */
-  36,   /* field[36] = exactly_once_acknowledged */
+  30,   /* field[30] = cluster */
+  25,   /* field[25] = connect */
+  13,   /* field[13] = database */
+  34,   /* field[34] = delete_database */
+  32,   /* field[32] = describe */
+  29,   /* field[29] = dump */
+  45,   /* field[45] = end_session */
   8,   /* field[8] = exactly_once_sequence */
   7,   /* field[7] = exactly_once_session */
-  21,   /* field[21] = exec */
-  24,   /* field[24] = exec_sql */
-  23,   /* field[23] = finalize */
+  19,   /* field[19] = exec */
+  22,   /* field[22] = exec_sql */
+  21,   /* field[21] = finalize */
   10,   /* field[10] = grant */
-  18,   /* field[18] = heartbeat */
-  57,   /* field[57] = holds_snapshot */
-  13,   /* field[13] = in_transaction */
-  26,   /* field[26] = interrupt */
-  16,   /* field[16] = leader */
-  50,   /* field[50] = list_costs */
-  40,   /* field[40] = list_databases */
-  47,   /* field[47] = list_sessions */
+  16,   /* field[16] = heartbeat */
+  54,   /* field[54] = holds_snapshot */
+  12,   /* field[12] = in_transaction */
+  24,   /* field[24] = interrupt */
+  14,   /* field[14] = leader */
+  47,   /* field[47] = list_costs */
+  37,   /* field[37] = list_databases */
+  44,   /* field[44] = list_sessions */
   5,   /* field[5] = maximum_staleness_ms */
   6,   /* field[6] = minimum_commit_index */
-  19,   /* field[19] = open */
-  49,   /* field[49] = optimistic_batch */
-  20,   /* field[20] = prepare */
-  22,   /* field[22] = query */
-  25,   /* field[25] = query_sql */
-  41,   /* field[41] = raise_version */
+  17,   /* field[17] = open */
+  46,   /* field[46] = optimistic_batch */
+  18,   /* field[18] = prepare */
+  20,   /* field[20] = query */
+  23,   /* field[23] = query_sql */
+  38,   /* field[38] = raise_version */
   4,   /* field[4] = read_consistency */
-  30,   /* field[30] = remove */
-  52,   /* field[52] = replay */
+  28,   /* field[28] = remove */
+  49,   /* field[49] = replay */
   0,   /* field[0] = request_id */
-  43,   /* field[43] = resolve */
-  15,   /* field[15] = resolve_after */
-  44,   /* field[44] = resolve_rows */
-  53,   /* field[53] = resume_session */
-  54,   /* field[54] = sends_heartbeats */
+  40,   /* field[40] = resolve */
+  41,   /* field[41] = resolve_rows */
+  50,   /* field[50] = resume_session */
+  51,   /* field[51] = sends_heartbeats */
   1,   /* field[1] = session_id */
-  38,   /* field[38] = status */
+  35,   /* field[35] = status */
   2,   /* field[2] = timeout_ms */
-  33,   /* field[33] = transfer */
-  42,   /* field[42] = upload */
-  39,   /* field[39] = verify */
-  56,   /* field[56] = wants_commit_index */
-  55,   /* field[55] = wants_declared_types */
-  61,   /* field[61] = wants_digest */
-  60,   /* field[60] = wants_end */
-  62,   /* field[62] = wants_session_state */
-  35,   /* field[35] = weight */
+  31,   /* field[31] = transfer */
+  39,   /* field[39] = upload */
+  36,   /* field[36] = verify */
+  53,   /* field[53] = wants_commit_index */
+  52,   /* field[52] = wants_declared_types */
+  57,   /* field[57] = wants_digest */
+  56,   /* field[56] = wants_end */
+  58,   /* field[58] = wants_session_state */
+  33,   /* field[33] = weight */
   3,   /* field[3] = window */
 };
-static const ProtobufCIntRange dqlite__request__number_ranges[5 + 1] =
+static const ProtobufCIntRange dqlite__request__number_ranges[7 + 1] =
 {
   { 1, 0 },
-  { 18, 14 },
-  { 276, 36 },
-  { 300, 37 },
-  { 1000, 54 },
-  { 0, 63 }
+  { 14, 12 },
+  { 18, 13 },
+  { 20, 14 },
+  { 300, 34 },
+  { 1000, 51 },
+  { 1005, 55 },
+  { 0, 59 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1253,10 +1068,10 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  63,
+  59,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
-  5,  dqlite__request__number_ranges,
+  7,  dqlite__request__number_ranges,
   (ProtobufCMessageInit) dqlite__request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -1367,58 +1182,7 @@ const ProtobufCMessageDescriptor dqlite__close_session_request__descriptor =
   (ProtobufCMessageInit) dqlite__close_session_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__batch_request__field_descriptors[2] =
-{
-  {
-    "statements",
-    1,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__BatchRequest, n_statements),
-    offsetof(Dqlite__BatchRequest, statements),
-    &dqlite__exec_sqlrequest__descriptor,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "atomic",
-    2,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__BatchRequest, atomic),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-};
-static const unsigned dqlite__batch_request__field_indices_by_name[] = {
-  1,   /* field[1] = atomic */
-  0,   /* field[0] = statements */
-};
-static const ProtobufCIntRange dqlite__batch_request__number_ranges[1 + 1] =
-{
-  { 1, 0 },
-  { 0, 2 }
-};
-const ProtobufCMessageDescriptor dqlite__batch_request__descriptor =
-{
-  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-  "dqlite.BatchRequest",
-  "BatchRequest",
-  "Dqlite__BatchRequest",
-  "dqlite",
-  sizeof(Dqlite__BatchRequest),
-  2,
-  dqlite__batch_request__field_descriptors,
-  dqlite__batch_request__field_indices_by_name,
-  1,  dqlite__batch_request__number_ranges,
-  (ProtobufCMessageInit) dqlite__batch_request__init,
-  NULL,NULL,NULL    /* reserved[123] */
-};
-static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[24] =
+static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[23] =
 {
   {
     "request_id",
@@ -1476,18 +1240,6 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[24] =
     offsetof(Dqlite__Response, body_case),
     offsetof(Dqlite__Response, blocked),
     &dqlite__blocked_response__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "batch",
-    11,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__Response, body_case),
-    offsetof(Dqlite__Response, batch),
-    &dqlite__batch_response__descriptor,
     NULL,
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
@@ -1711,37 +1463,36 @@ static const ProtobufCFieldDescriptor dqlite__response__field_descriptors[24] =
 };
 static const unsigned dqlite__response__field_indices_by_name[] = {
   3,   /* field[3] = applied_index */
-  5,   /* field[5] = batch */
   4,   /* field[4] = blocked */
   1,   /* field[1] = commit_index */
-  10,   /* field[10] = database */
-  14,   /* field[14] = empty */
-  6,   /* field[6] = failure */
-  15,   /* field[15] = files */
-  22,   /* field[22] = list_costs */
-  19,   /* field[19] = list_databases */
-  21,   /* field[21] = list_sessions */
-  16,   /* field[16] = metadata */
+  9,   /* field[9] = database */
+  13,   /* field[13] = empty */
+  5,   /* field[5] = failure */
+  14,   /* field[14] = files */
+  21,   /* field[21] = list_costs */
+  18,   /* field[18] = list_databases */
+  20,   /* field[20] = list_sessions */
+  15,   /* field[15] = metadata */
   2,   /* field[2] = more */
-  20,   /* field[20] = raise_version */
+  19,   /* field[19] = raise_version */
   0,   /* field[0] = request_id */
-  12,   /* field[12] = result */
-  13,   /* field[13] = rows */
-  7,   /* field[7] = server */
-  9,   /* field[9] = servers */
-  11,   /* field[11] = statement */
-  17,   /* field[17] = status */
-  23,   /* field[23] = turn */
-  18,   /* field[18] = verify */
-  8,   /* field[8] = welcome */
+  11,   /* field[11] = result */
+  12,   /* field[12] = rows */
+  6,   /* field[6] = server */
+  8,   /* field[8] = servers */
+  10,   /* field[10] = statement */
+  16,   /* field[16] = status */
+  22,   /* field[22] = turn */
+  17,   /* field[17] = verify */
+  7,   /* field[7] = welcome */
 };
 static const ProtobufCIntRange dqlite__response__number_ranges[4 + 1] =
 {
   { 1, 0 },
   { 10, 4 },
-  { 20, 6 },
-  { 300, 17 },
-  { 0, 24 }
+  { 20, 5 },
+  { 300, 16 },
+  { 0, 23 }
 };
 const ProtobufCMessageDescriptor dqlite__response__descriptor =
 {
@@ -1751,7 +1502,7 @@ const ProtobufCMessageDescriptor dqlite__response__descriptor =
   "Dqlite__Response",
   "dqlite",
   sizeof(Dqlite__Response),
-  24,
+  23,
   dqlite__response__field_descriptors,
   dqlite__response__field_indices_by_name,
   4,  dqlite__response__number_ranges,
@@ -1794,108 +1545,6 @@ const ProtobufCMessageDescriptor dqlite__blocked_response__descriptor =
   dqlite__blocked_response__field_indices_by_name,
   1,  dqlite__blocked_response__number_ranges,
   (ProtobufCMessageInit) dqlite__blocked_response__init,
-  NULL,NULL,NULL    /* reserved[123] */
-};
-static const ProtobufCFieldDescriptor dqlite__batch_result__field_descriptors[3] =
-{
-  {
-    "result",
-    1,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__BatchResult, outcome_case),
-    offsetof(Dqlite__BatchResult, result),
-    &dqlite__result_response__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "rows",
-    2,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__BatchResult, outcome_case),
-    offsetof(Dqlite__BatchResult, rows),
-    &dqlite__rows_response__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-  {
-    "failure",
-    3,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__BatchResult, outcome_case),
-    offsetof(Dqlite__BatchResult, failure),
-    &dqlite__failure_response__descriptor,
-    NULL,
-    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-};
-static const unsigned dqlite__batch_result__field_indices_by_name[] = {
-  2,   /* field[2] = failure */
-  0,   /* field[0] = result */
-  1,   /* field[1] = rows */
-};
-static const ProtobufCIntRange dqlite__batch_result__number_ranges[1 + 1] =
-{
-  { 1, 0 },
-  { 0, 3 }
-};
-const ProtobufCMessageDescriptor dqlite__batch_result__descriptor =
-{
-  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-  "dqlite.BatchResult",
-  "BatchResult",
-  "Dqlite__BatchResult",
-  "dqlite",
-  sizeof(Dqlite__BatchResult),
-  3,
-  dqlite__batch_result__field_descriptors,
-  dqlite__batch_result__field_indices_by_name,
-  1,  dqlite__batch_result__number_ranges,
-  (ProtobufCMessageInit) dqlite__batch_result__init,
-  NULL,NULL,NULL    /* reserved[123] */
-};
-static const ProtobufCFieldDescriptor dqlite__batch_response__field_descriptors[1] =
-{
-  {
-    "results",
-    1,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Dqlite__BatchResponse, n_results),
-    offsetof(Dqlite__BatchResponse, results),
-    &dqlite__batch_result__descriptor,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-};
-static const unsigned dqlite__batch_response__field_indices_by_name[] = {
-  0,   /* field[0] = results */
-};
-static const ProtobufCIntRange dqlite__batch_response__number_ranges[1 + 1] =
-{
-  { 1, 0 },
-  { 0, 1 }
-};
-const ProtobufCMessageDescriptor dqlite__batch_response__descriptor =
-{
-  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-  "dqlite.BatchResponse",
-  "BatchResponse",
-  "Dqlite__BatchResponse",
-  "dqlite",
-  sizeof(Dqlite__BatchResponse),
-  1,
-  dqlite__batch_response__field_descriptors,
-  dqlite__batch_response__field_indices_by_name,
-  1,  dqlite__batch_response__number_ranges,
-  (ProtobufCMessageInit) dqlite__batch_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCEnumValue dqlite__read_consistency__enum_values_by_number[4] =

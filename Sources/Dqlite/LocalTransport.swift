@@ -101,7 +101,7 @@ final class LocalTransport: LinkTransport {
                 return .failure(.tooManyRequests(limit))
             }
             state.calls[request.id] = Call(request: request, reply: reply)
-            if header.anyKind?.message.needsDatabase == true { self.setTimer(at: request.deadline, &state) }
+            if header.kind?.message.needsDatabase == true { self.setTimer(at: request.deadline, &state) }
             let envelope = RequestEnvelope(header: header, body: request.bytes)
             return .success(state.scheduler.received(envelope, now: self.eventLoop.now))
         }
@@ -186,16 +186,16 @@ final class LocalTransport: LinkTransport {
     }
 
     /// Starts a request. Returns its response if it has ended without the node's threads.
-    private func start(_ job: Job, in slot: Slot?) -> Response.AnyBody? {
-        guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true,
-            let kind = job.envelope.header.anyKind
-        else { return EngineError.interrupted("canceled").response }
-        @Sendable func respond(_ response: Response.AnyBody) {
+    private func start(_ job: Job, in slot: Slot?) -> Response.Body? {
+        guard self.state.withLock({ $0.calls[job.id]?.reply })?.markSent() == true else {
+            return EngineError.interrupted("canceled").response
+        }
+        @Sendable func respond(_ response: Response.Body) {
             let next = self.end(job, in: slot) { self.deliver(response, to: $0) }
             if let slot { self.run(next, in: slot) }
         }
         do throws(EngineError) {
-            if kind.message.needsDatabase, let slot, let statement = job.envelope.header.kind {
+            if let slot, let statement = job.envelope.statement {
                 return try self.startStatement(job, statement, in: slot)
             }
             switch try job.envelope.decodedBody() {
@@ -213,12 +213,12 @@ final class LocalTransport: LinkTransport {
             }
         } catch {
             guard error.missingDatabase != nil else { return error.response }
-            self.caller.respond(with: error, to: job.envelope.header, completion: respond)
+            self.caller.respond(with: error, to: job.envelope, completion: respond)
         }
         return nil
     }
 
-    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.AnyBody?
+    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.Body?
     {
         let sink = try self.sessions.withLock { sessions throws(EngineError) in
             let former = sessions.slots[slot]
@@ -256,10 +256,10 @@ final class LocalTransport: LinkTransport {
     /// Ends the request in a slot.
     ///
     /// - Parameter rejectedRow: The size of a row that is too large, if that is why the request has failed.
-    func end(in slot: Slot, with response: Response.AnyBody, rejectedRow: Int? = nil) {
+    func end(in slot: Slot, with response: Response.Body, rejectedRow: Int? = nil) {
         guard let job = self.state.withLock({ $0.scheduler.job(in: slot) }) else { return }
         var response = response
-        if job.envelope.omitsResult, case .result = response { response = .empty(EmptyResponse()) }
+        if job.envelope.awaitsChange, case .result = response { response = .empty(EmptyResponse()) }
         let next = self.end(job, in: slot) { call in
             guard let size = rejectedRow else { return self.deliver(response, to: call) }
             call.reply.fail(
@@ -302,10 +302,10 @@ final class LocalTransport: LinkTransport {
         let (call, next) = self.state.withLock { state -> (Call?, Job?) in
             let call = state.calls.removeValue(forKey: job.id)
             if slot == nil { state.scheduler.finishedDetached(job.id) }
-            let keepsSession = job.envelope.header.anyKind != .closeSession
+            let keepsSession = job.envelope.header.kind != .closeSession
             return (call, slot.flatMap { state.scheduler.finished($0, keepsSession: keepsSession) })
         }
-        self.caller.finished(job.envelope.header.anyKind, since: job.start, failed: call.map(deliver) != true)
+        self.caller.finished(job.envelope.header.kind, since: job.start, failed: call.map(deliver) != true)
         return next
     }
 
@@ -316,7 +316,7 @@ final class LocalTransport: LinkTransport {
         }
     }
 
-    private func deliver(_ response: Response.AnyBody, to call: Call) -> Bool {
+    private func deliver(_ response: Response.Body, to call: Call) -> Bool {
         guard case .failure(let failure) = response else {
             call.reply.succeed(response)
             return true

@@ -237,7 +237,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
 
     /// The reasons of this error and of those that have caused it.
     private var explanation: String? {
-        // These messages of SQLite, and of older nodes, contain only names.
+        // These messages contain only names, although SQLite or the dqlite encoding cannot say so.
         let hasOnlyNames =
             self.violatedConstraint != nil || [.missingName, .notAuthorized, .requiresTLS].contains(self.cause)
         let inner =

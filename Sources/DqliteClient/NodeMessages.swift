@@ -1,12 +1,11 @@
 import DqliteProtocol
 
-// Only this file reads the words of messages: those of SQLite, and those for which released nodes send no field.
+// Only this file reads the words of messages: those of SQLite, and those for which an encoding has no field.
 
 extension DqliteError {
     /// The reason for a rejection, if its code has several.
     enum Cause {
-        case unknownRequest, unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload
-        case tooLong
+        case unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload, tooLong
     }
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
@@ -23,7 +22,7 @@ extension DqliteError {
 extension DqliteError.ServerInfo {
     fileprivate static let rollback = "; the transaction was rolled back"
 
-    /// Returns `true` if SQLite has missed one of these definitions. Older nodes say that in no other way.
+    /// Returns `true` if SQLite has missed one of these definitions. A node that lacks one cannot know of it.
     func misses(_ definitions: any OwnDefinitions) -> Bool { definitions.has(missingIn: self.message) }
 
     /// Whether the node says that the error has ended the transaction. The dqlite encoding has no field for that.
@@ -31,7 +30,6 @@ extension DqliteError.ServerInfo {
 
     var causeInMessage: DqliteError.Cause? {
         let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)
-        if message == FailureResponse.unknownRequestMessage { return .unknownRequest }
         if message == FailureResponse.unknownRevision { return .unknownRevision }
         if isDenied, message.hasPrefix("not authorized: ") { return .notAuthorized }
         if isDenied, message.hasPrefix("the node requires TLS") { return .requiresTLS }

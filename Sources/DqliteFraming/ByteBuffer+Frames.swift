@@ -8,10 +8,10 @@ extension ByteBuffer {
     /// - Throws: ``WireEncodingError`` if the dqlite encoding cannot represent the message. In that case, the buffer is
     ///   unchanged.
     @inlinable
-    package mutating func writeDqliteRequest<Message: AnyRequestMessage>(
+    package mutating func writeDqliteRequest<Message: RequestMessage>(
         _ message: Message, revision: UInt8 = 0
     ) throws(WireEncodingError) {
-        try self.writeDqliteFrame(message, code: Message.anyKind.code, revision: revision, headerRevision: revision)
+        try self.writeDqliteFrame(message, code: Message.kind.code, revision: revision, headerRevision: revision)
     }
 
     /// Appends a response as a frame in the dqlite encoding.
@@ -23,12 +23,12 @@ extension ByteBuffer {
     /// - Throws: ``WireEncodingError`` if the dqlite encoding cannot represent the message. In that case, the buffer is
     ///   unchanged.
     @inlinable
-    package mutating func writeDqliteResponse<Message: AnyResponseMessage>(
+    package mutating func writeDqliteResponse<Message: ResponseMessage>(
         _ message: Message, revision: UInt8 = 0
     ) throws(WireEncodingError) {
         let revision = min(revision, Message.highestRevision)
         try self.writeDqliteFrame(
-            message.reduced(to: revision), code: Message.anyKind.code, revision: revision,
+            message.reduced(to: revision), code: Message.kind.code, revision: revision,
             headerRevision: Message.revisionIsInHeader ? revision : 0)
     }
 

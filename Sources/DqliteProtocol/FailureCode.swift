@@ -67,7 +67,7 @@ public enum FailureCode {
     /// SQLITE_IOERR_LEADERSHIP_LOST, which dqlite defines: the write may or may not be committed.
     public static let leadershipLost: UInt64 = 10506
     /// Replaces ``leadershipLost`` in the dqlite encoding where go-dqlite would repeat a write that may be committed.
-    /// It is a kind of SQLITE_IOERR, so older clients report an unknown outcome.
+    /// It is a kind of SQLITE_IOERR, so other clients report an unknown outcome.
     package static let writeInDoubt: UInt64 = 25610
     /// The code for ``notLeader`` from C nodes with SQLite older than 3.32.1.
     public static let legacyNotLeader: UInt64 = 8202
@@ -81,6 +81,6 @@ extension FailureResponse {
     public static let unknownRevision = "unrecognized schema version"
 
     /// The start of the message in the dqlite encoding if neither the code nor the SQL shows that the outcome may be
-    /// other than "not committed". Older clients take the end of a message for the name of a constraint.
+    /// other than "not committed". It cannot be at the end, where clients look for the name of a constraint.
     package static let changesPrefix = "the statement may have left changes: "
 }

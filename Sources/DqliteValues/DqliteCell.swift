@@ -94,7 +94,7 @@ public final class DqliteColumns: Sendable {
     /// as an expression.
     ///
     /// The value is `nil` unless the call has set ``DqliteCallOptions/includesDeclaredTypes``. It is also `nil` with
-    /// the dqlite encoding, and if the node is too old.
+    /// the dqlite encoding.
     public let declaredTypes: [String]?
 
     /// The statement that has returned the columns, if there is one.

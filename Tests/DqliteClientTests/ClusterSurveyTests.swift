@@ -92,7 +92,7 @@ import Testing
         #expect(status.members.map(\.health) == [.healthy, .healthy, .lagging])
     }
 
-    @Test func sizesOfAnOlderNodeAreUnknown() throws {
+    @Test func sizesThatANodeOmitsAreUnknown() throws {
         let status = try self.status { $0.databases = [DatabaseReport(name: "a", fileSize: 8192)] }
         #expect(status.databases == [.init(name: "a", fileSize: 8192, size: nil, freeSize: nil)])
     }

@@ -19,7 +19,7 @@ import Testing
                 return
             }
             #expect(message.name == "test")
-            try open.respond(.database(DatabaseResponse()))
+            try open.respondToOpen()
             let connection = try await connecting
             await connection.close()
             try await open.channel.closeFuture.get()
@@ -106,10 +106,19 @@ import Testing
         }
     }
 
+    @Test func nodeWithoutTheFeaturesMustBeUpgraded() async throws {
+        try await FakeNode.with(.protobuf, respondsToOpen: false) { node in
+            let connecting = Task { try await node.connect() }
+            try await node.next().respond(.database(DatabaseResponse(features: [.sharedConnections])))
+            let error = await #expect(throws: DqliteError.self) { _ = try await connecting.value }
+            #expect(error?.description.contains("upgrade the node") == true)
+        }
+    }
+
     @Test func failedSessionIsClosed() async throws {
         try await FakeNode.with(.protobuf, respondsToOpen: false) { node in
             let connecting = Task { try await node.connect() }
-            try await node.next().respond(.database(DatabaseResponse()))
+            try await node.next().respondToOpen()
             let connection = try await connecting.value
             for isCancelled in [false, true] {
                 let opening = Task { try await connection.openSession() }

@@ -185,7 +185,7 @@ import Testing
         #expect(error?.outcome == .notCommitted)
     }
 
-    /// Nodes up to 0.5.0 undo such a write alone if it is canceled or fails.
+    /// Only the end of such a write tells whether it has failed.
     @Test(arguments: bothEncodings, [false, true])
     func commitWaitsForTheUnreadRowsOfAWrite(_ encoding: WireEncoding, fails: Bool) async throws {
         let test = try await TestConnection(encoding)

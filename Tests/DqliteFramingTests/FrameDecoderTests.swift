@@ -6,7 +6,7 @@ import TestTraits
 import Testing
 
 @Suite(.exclusive) struct FrameDecoderTests {
-    static let frames: [(any AnyRequestMessage, UInt8)] = [
+    static let frames: [(any RequestMessage, UInt8)] = [
         (LeaderRequest(), 0),
         (OpenRequest(name: "test.db", flags: 0, vfs: "volatile"), 0),
         (ExecSQLRequest(databaseID: 0, sql: "INSERT INTO t VALUES (?)", parameters: [.text("x")]), 1),
@@ -108,7 +108,7 @@ import Testing
     }
 }
 
-private func write(_ message: some AnyRequestMessage, _ revision: UInt8, to buffer: inout ByteBuffer) throws {
+private func write(_ message: some RequestMessage, _ revision: UInt8, to buffer: inout ByteBuffer) throws {
     try buffer.writeDqliteRequest(message, revision: revision)
 }
 

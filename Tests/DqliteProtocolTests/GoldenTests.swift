@@ -27,7 +27,9 @@ import Testing
             let (json, bytes) = try Self.read(file)
             #expect(try message.oracle.json(bytes) == json, "\(file.lastPathComponent)")
             let decoded = try type.decode(protobuf: bytes)
-            #expect(try message.oracle.throughSwiftProtobuf(decoded.protobufBytes()) == bytes)
+            // An earlier file can contain fields whose numbers are now reserved.
+            let known = try message.oracle.withoutUnknownFields(bytes)
+            #expect(try message.oracle.throughSwiftProtobuf(decoded.protobufBytes()) == known)
         }
         let missing = try self.missingFields(of: message)
         #expect(missing.isEmpty, "no file of \(message.name) contains these fields; set DQLITE_RECORD=1 to write one")

@@ -67,7 +67,7 @@ import Testing
 
     /// If a field that contains a message occurs twice, protobuf merges both messages. Splitting such a field into two
     /// must therefore not change the result.
-    @Test(arguments: ["Request", "Response", "BatchResult"])
+    @Test(arguments: ["Request", "Response", "Receipt"])
     func splitMessagesAreMerged(_ name: String) throws {
         let message = try #require(MessageCase.all.first { $0.name == name })
         let type = try #require(message.protobufType)

@@ -9,7 +9,7 @@ import Testing
 /// Atomic batches (rule 65).
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct BatchTests {
-    /// With the dqlite encoding, the client imitates batches, as it does for older nodes.
+    /// With the dqlite encoding, the client imitates batches.
     enum Route: CaseIterable { case sameProcess, socket, session, imitated }
 
     private static let schema = """

@@ -271,6 +271,10 @@ extension CompatibilityTests {
             at: ("{ raft: 6 }", "option"),
             finding: "raft message 6 changed from TimeoutNow to Ping; a number must not be reused"),
         SchemaEdit(
+            title: "a renamed message", file: "command.proto",
+            edits: [("message UndoCommand", "message RevertCommand")], at: nil,
+            finding: "UndoCommand (command 3) was removed, but released versions send it"),
+        SchemaEdit(
             title: "a frame removed", file: "command.proto",
             edits: [("  option (schema.native_message) = { command: 3 };\n\n", "")],
             at: ("message UndoCommand {", "UndoCommand"),
@@ -341,33 +345,6 @@ extension CompatibilityTests {
             at: ("uint32 number_of_pages = 5", "number_of_pages"),
             finding:
                 "field 5 of FramesCommand was renamed from `page_count` to `number_of_pages`; this breaks source only"),
-        SchemaEdit(
-            title: "a message that is recognized by its number", file: "command.proto",
-            edits: [("message UndoCommand", "message RevertCommand")],
-            at: ("message RevertCommand", "RevertCommand"),
-            finding: "UndoCommand was renamed to RevertCommand; this breaks source only"),
-        SchemaEdit(
-            title: "a message that is recognized by its use",
-            edits: [
-                ("message File {", "message DatabaseFile {"), ("repeated File files", "repeated DatabaseFile files"),
-            ],
-            at: ("message DatabaseFile {", "DatabaseFile"),
-            finding: "File was renamed to DatabaseFile; this breaks source only"),
-        SchemaEdit(
-            title: "a message that is recognized by its fields", file: "storage.proto",
-            edits: [("message TermAndVote", "message Ballot")],
-            at: ("message Ballot", "Ballot"),
-            finding: "TermAndVote was renamed to Ballot; this breaks source only"),
-        SchemaEdit(
-            title: "an enumeration", file: "storage.proto",
-            edits: [
-                ("enum RecordType", "enum RecordKind"), ("RecordType type", "RecordKind type"),
-                ("RECORD_TYPE_NONE", "RECORD_KIND_NONE"), ("RECORD_TYPE_ENTRIES", "RECORD_KIND_ENTRIES"),
-                ("RECORD_TYPE_CHECKPOINT", "RECORD_KIND_CHECKPOINT"), ("RECORD_TYPE_CUT", "RECORD_KIND_CUT"),
-                ("RECORD_TYPE_MARK", "RECORD_KIND_MARK"), ("RECORD_TYPE_CONFIGURATION", "RECORD_KIND_CONFIGURATION"),
-            ],
-            at: ("enum RecordKind", "RecordKind"),
-            finding: "RecordType was renamed to RecordKind; this breaks source only"),
         SchemaEdit(
             title: "a value", edits: [("SERVER_ROLE_SPARE = 2", "SERVER_ROLE_IDLE = 2")],
             at: ("SERVER_ROLE_IDLE = 2", "SERVER_ROLE_IDLE"),

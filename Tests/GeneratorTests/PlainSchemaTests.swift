@@ -115,12 +115,11 @@ import Testing
         }
     }
 
-    @Test func lineEndsChangeNothingAndDeprecationsStay() throws {
+    @Test func lineEndsChangeNothing() throws {
         let copy = try SchemaCopy()
         let expected = PlainSchema(schema: try copy.schema()).files
         try copy.text(of: "envelope.proto").replacing("\n", with: "\r\n")
             .write(to: copy.schemaFolder.appending(path: "dqlite/envelope.proto"), atomically: true, encoding: .utf8)
         #expect(PlainSchema(schema: try copy.schema()).files == expected)
-        #expect(expected.contains { $0.text.contains("resolve_after = 19 [deprecated = true];") })
     }
 }

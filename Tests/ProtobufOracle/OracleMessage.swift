@@ -35,6 +35,13 @@ public struct OracleMessage: Sendable {
         try self.swiftType.init(serializedBytes: bytes).serializedBytes()
     }
 
+    /// Decodes a message with swift-protobuf, and encodes the fields that the schema has.
+    public func withoutUnknownFields(_ bytes: [UInt8]) throws -> [UInt8] {
+        var options = BinaryDecodingOptions()
+        options.discardUnknownFields = true
+        return try self.swiftType.init(serializedBytes: bytes, options: options).serializedBytes()
+    }
+
     /// Decodes a message with swift-protobuf and returns it as JSON.
     public func json(_ bytes: [UInt8]) throws -> String {
         var options = JSONEncodingOptions()

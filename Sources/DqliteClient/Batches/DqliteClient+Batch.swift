@@ -26,8 +26,7 @@ extension DqliteClient {
         do throws(DqliteError) {
             delivery = try await self.attempt(batch.summary, options, file, line) {
                 (lease, options, deadline) async throws(DqliteError) -> Delivery in
-                let isKnown = lease.connection.opened.has(batch.reads == nil ? .atomicBatch : .checkedReads)
-                guard isKnown || options.context.write?.resolves == true else { return .unsupported }
+                guard lease.connection.opened.has(.atomicBatch) else { return .unsupported }
                 var options = options
                 options.timeout = deadline.timeout(from: self.now)
                 return .results(
@@ -37,7 +36,6 @@ extension DqliteClient {
             throw batch.located(error)
         }
         if case .results(let results) = delivery { return results }
-        guard batch.reads == nil else { throw .uncheckedReads }
         return try await self.imitate(batch, options, file, line)
     }
 }

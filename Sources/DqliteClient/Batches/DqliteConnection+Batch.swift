@@ -14,7 +14,7 @@ extension DqliteConnection {
         return try await self.execute(batch, options: options, in: nil, file: file, line: line)
     }
 
-    /// Sends a batch to a node that knows batches, or asks any node for the results of one.
+    /// Sends a batch in the protobuf encoding, or asks for the results of one.
     func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {

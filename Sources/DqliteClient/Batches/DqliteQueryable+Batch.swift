@@ -4,7 +4,7 @@ extension DqliteQueryable {
     /// Runs the statements of a batch in one transaction, or in a savepoint if this value is a transaction.
     ///
     /// A client runs the batch again if it was certainly not committed, and asks for its results if they are lost. With
-    /// older nodes and with the dqlite encoding, each statement needs round trips of its own.
+    /// the dqlite encoding, each statement needs round trips of its own.
     ///
     /// - Parameters:
     ///   - batch: The statements.

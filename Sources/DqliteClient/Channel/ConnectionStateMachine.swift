@@ -23,7 +23,7 @@ package struct OutgoingRequest: Sendable {
     /// The envelope of a request to a node in the same process.
     package var header: RequestHeader?
     /// The kind of the expected response. Rows can arrive in several parts.
-    var responseKind: AnyResponseKind
+    var responseKind: ResponseKind
     /// Whether an Interrupt request can stop this request. This is `true` only for requests that run SQL.
     var canBeInterrupted: Bool
     /// Whether the request may change the database.
@@ -68,7 +68,7 @@ struct ReceivedResponse: Hashable, Sendable {
     var revision: UInt8
     var body: ByteBuffer
     /// The decoded response of a node in the same process, or `nil` if `body` contains the response.
-    var decoded: Response.AnyBody?
+    var decoded: Response.Body?
 }
 
 /// One of the messages that make up a result or a dump.

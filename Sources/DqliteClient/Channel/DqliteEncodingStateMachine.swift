@@ -95,7 +95,7 @@ struct DqliteEncodingStateMachine: ConnectionStateMachine {
             self.closed(.protocolViolation("received a response without a request"), actions: &actions)
             return
         }
-        let kind = AnyResponseKind(code: frame.header.code)
+        let kind = ResponseKind(code: frame.header.code)
         if current.isCancelled {
             if let onLate = current.request.onLate, kind == current.request.responseKind {
                 actions.append(

@@ -33,7 +33,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         /// The number of bytes that the node needs for the next part, or `nil` if the node does not wait for a grant.
         var blockedOn: Int?
 
-        var responseKind: AnyResponseKind { self.request.responseKind }
+        var responseKind: ResponseKind { self.request.responseKind }
         var mayWrite: Bool { self.request.mayWrite }
         /// Whether the program must read this result before the node continues with the session.
         var isUnreadResult: Bool { self.hasPart && !self.isCancelled }
@@ -201,9 +201,9 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         if self.closeReason == nil { self.control(.grant(GrantRequest()), actions: &actions) }
     }
 
-    private mutating func control(_ body: Request.AnyBody, actions: inout [ConnectionAction]) {
+    private mutating func control(_ body: Request.Body, actions: inout [ConnectionAction]) {
         var buffer = ByteBuffer()
-        buffer.writeEnvelope(Request(requestID: self.nextControlID, anyBody: body))
+        buffer.writeEnvelope(Request(requestID: self.nextControlID, body: body))
         self.nextControlID += 2
         actions.append(.control(buffer))
     }
@@ -310,7 +310,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         }
     }
 
-    private func unexpected(_ envelope: ResponseEnvelope, insteadOf kind: AnyResponseKind? = nil) -> DqliteError {
+    private func unexpected(_ envelope: ResponseEnvelope, insteadOf kind: ResponseKind? = nil) -> DqliteError {
         if let kind, let received = envelope.kind {
             return .protocolViolation("received response \(received) instead of \(kind)")
         }

@@ -52,7 +52,7 @@ package struct Reply: Sendable {
     }
 
     /// Ends the request with the response of a node in the same process.
-    package func succeed(_ response: Response.AnyBody) {
+    package func succeed(_ response: Response.Body) {
         self.succeed(ReceivedResponse(encoding: .protobuf, revision: 0, body: ByteBuffer(), decoded: response))
     }
 

@@ -13,7 +13,7 @@ struct ResponseEnvelope: Hashable {
 
     var requestID: UInt64 { self.header.requestID }
     /// The kind of the body, or `nil` if this client does not know it.
-    var kind: AnyResponseKind? { self.header.anyKind }
+    var kind: ResponseKind? { self.header.kind }
 
     /// Parses an envelope.
     ///

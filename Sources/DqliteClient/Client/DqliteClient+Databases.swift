@@ -35,8 +35,7 @@ extension DqliteClient {
     /// Returns a client like ``database(named:migrations:file:line:)``, but one that never creates the database.
     ///
     /// A database exists if ``databaseNames(options:file:line:)`` lists it. Otherwise, this call fails with
-    /// ``DqliteError/isDatabaseMissing``, and so do the calls of the new client after a deletion. If the leader has
-    /// version 0.6.0 or earlier, they fail with SQLITE_CANTOPEN.
+    /// ``DqliteError/isDatabaseMissing``, and so do the calls of the new client after a deletion.
     public func existingDatabase(
         named name: String, migrations: DqliteMigrations = DqliteMigrations([]), file: String = #fileID,
         line: Int = #line

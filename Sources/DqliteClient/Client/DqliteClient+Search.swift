@@ -51,7 +51,7 @@ extension DqliteClient: Service {
                     on: link, address: address, database: self.configuration.database, dialer: self.dialer)
                 leader.whenLost { self.board.forget(leader) }
                 self.logger.debug("Found the leader", metadata: ["address": "\(address)"])
-                self.dialer.floor.foundLeader(servingLocalReads: leader.servesLocalReads, applied: link.appliedIndex)
+                self.dialer.floor.foundLeader(servingLocalReads: leader.servesLocalReads)
                 self.board.publish(leader)
                 hadLeader = true
                 await self.watch(leader, members)

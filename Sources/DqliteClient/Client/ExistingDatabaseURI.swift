@@ -1,6 +1,6 @@
 /// The URI that opens a database without ever creating it.
 ///
-/// Nodes up to 0.6.0 reject its mode. They accept `mode=rw`, but that can create a deleted database again.
+/// SQLite's `mode=rw` would not do, because it can create a deleted database again.
 enum ExistingDatabaseURI {
     private static let prefix = "file:"
     private static let suffix = "?mode=existing"

@@ -7,8 +7,7 @@ import Synchronization
 /// The connections to one member: the current leader, or the one that runs local reads.
 ///
 /// With the protobuf encoding, there is one connection, and the requests without a session of all databases share its
-/// session 0. With the dqlite encoding, and for other databases on an older node, each request uses an idle session or
-/// opens a new one.
+/// session 0. With the dqlite encoding, each request uses an idle session or opens a new one.
 final class MemberConnection: Sendable {
     private struct State {
         /// The number of leases: requests in flight, results that are still being read, and open sessions.

@@ -5,11 +5,9 @@ struct ClusterSurvey: Sendable {
     /// The response from one address.
     struct Answer: Sendable {
         var address: DqliteAddress
-        /// For a node that is too old to report, this contains only the members and the leader.
         var report: NodeReport
         /// Whether the caller has named the address, rather than a member.
         var isGiven = false
-        var isOld: Bool { self.report.programVersion.isEmpty }
 
         func isFrom(_ member: MemberReport, in cluster: UInt64) -> Bool {
             let number = self.report.clusterNumber
@@ -40,16 +38,16 @@ struct ClusterSurvey: Sendable {
     /// clusters, the first one counts.
     var best: Answer? {
         let known = self.answers.filter { !$0.report.members.isEmpty }
-        let cluster = known.first { !$0.isOld }?.report.clusterNumber
+        let cluster = known.first?.report.clusterNumber
         func rank(_ report: NodeReport) -> (Int, UInt64, UInt64) {
             (report.serving ? 1 : 0, report.serving ? report.term : 0, report.commitIndex)
         }
-        return known.filter { $0.isOld || $0.report.clusterNumber == cluster }.max { rank($0.report) < rank($1.report) }
+        return known.filter { $0.report.clusterNumber == cluster }.max { rank($0.report) < rank($1.report) }
     }
 
     /// Two addresses whose nodes belong to different clusters, or `nil` if there are none.
     var conflict: (DqliteAddress, DqliteAddress)? {
-        let known = self.answers.filter { !$0.isOld && !$0.report.members.isEmpty }
+        let known = self.answers.filter { !$0.report.members.isEmpty }
         return known.first { $0.report.clusterNumber != known[0].report.clusterNumber }
             .map { (known[0].address, $0.address) }
     }
@@ -83,11 +81,9 @@ struct ClusterSurvey: Sendable {
             status.leader = best.report.serverID
             status.leaderAddress = best.address
         }
-        status.version = self.answers.first { !$0.isOld && $0.report.clusterVersion > 0 }
-            .map { Int(clamping: best.isOld ? $0.report.clusterVersion : best.report.clusterVersion) }
-        let reporter = best.isOld ? self.answers.first { !$0.isOld } : best
-        let definitions = Set(reporter?.report.definitions.map(\.title) ?? [])
-        status.databases = (reporter?.report.databases ?? []).map { report in
+        if best.report.clusterVersion > 0 { status.version = Int(clamping: best.report.clusterVersion) }
+        let definitions = Set(best.report.definitions.map(\.title))
+        status.databases = best.report.databases.map { report in
             var database = DqliteClusterStatus.Database(name: report.name, fileSize: report.fileSize)
             if report.size > 0 {
                 database.size = report.size
@@ -103,14 +99,14 @@ struct ClusterSurvey: Sendable {
             .map(\.address.description)
         if best.report.serving {
             status.unjoinedNodes = self.answers.filter { answer in
-                answer.isGiven && !answer.isOld && !answer.report.removed
+                answer.isGiven && !answer.report.removed
                     && !best.report.members.contains { answer.isFrom($0, in: best.report.clusterNumber) }
             }.map(\.address.description)
         }
         status.members = best.report.members.map { self.member($0, best.report) }
         let reports = best.report.members.map { self.answer(of: $0)?.report }
         let differences = DefinitionDifferences(
-            of: reports.compactMap { $0 }.filter { !$0.waiting }, reporter?.report.databases ?? [])
+            of: reports.compactMap { $0 }.filter { !$0.waiting }, best.report.databases)
         for case (let position, let report?) in reports.enumerated() where !report.waiting {
             status.members[position].warnings = report.warnings + Self.differences(of: report, from: best.report)
             status.members[position].definitionWarnings = differences.warnings(about: report)
@@ -189,8 +185,7 @@ struct ClusterSurvey: Sendable {
         }
         if best.serving, best.serverID == member.id { member.lag = 0 }
         member.missingEntries = member.lag.map { _ in view.lag }
-        if let answer, !answer.isOld {
-            let report = answer.report
+        if let report = answer?.report {
             member.version = report.programVersion
             member.failureDomain = report.failureDomain
             member.weight = report.weight

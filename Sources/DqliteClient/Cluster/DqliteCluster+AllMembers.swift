@@ -4,7 +4,7 @@ import Synchronization
 /// Asks all members at once.
 extension DqliteCluster {
     /// Sends a request to all members at the same time, and returns the results in the order of the members.
-    func askMembers<Message: AnyRequestWithResponse>(
+    func askMembers<Message: RequestWithResponse>(
         _ message: Message, _ options: DqliteCallOptions
     ) async throws(DqliteError) -> [(address: String, result: Result<Message.Response, DqliteError>)] {
         try await self.withMembers { connection throws(DqliteError) in try await connection.ask(message, options) }
@@ -36,11 +36,6 @@ extension DqliteCluster {
         return status.members.map { member in
             (member.address, results[member.id] ?? .failure(DqliteError(.noLeader, reason: member.problem)))
         }
-    }
-
-    /// Returns why a member has not answered.
-    static func problem(_ error: DqliteError) -> String {
-        error.cause == .unknownRequest ? "it runs an older program" : self.reason(for: error)
     }
 }
 

@@ -18,9 +18,6 @@ extension DqliteCluster {
             let advice = error.securityProblem == nil && error.server == nil ? "; start the node first" : ""
             throw Self.refusal("cannot add \(address), because \(Self.reason(for: error))" + advice)
         }
-        guard !node.programVersion.isEmpty else {
-            throw Self.refusal("cannot add \(address), because it runs an older program; start it with --join instead")
-        }
         try await self.onLeader { status, leader throws(DqliteError) in
             if let member = status.member(named: "\(node.serverID)") ?? status.member(named: node.address) {
                 if member.id == node.serverID, member.address == node.address {

@@ -2,7 +2,7 @@ import DqliteProtocol
 
 /// The sessions of all clients. These calls need no leader, but they need the right to administer.
 extension DqliteCluster {
-    /// Asks all members for their sessions. The result says which members are down, or too old to list them.
+    /// Asks all members for their sessions. The result says which members have not responded.
     ///
     /// - Throws: The errors of ``status()``, or the error of a member that denies the request if no other one responds.
     public func sessions() async throws(DqliteError) -> DqliteSessionList {
@@ -14,7 +14,7 @@ extension DqliteCluster {
             case .success(let response):
                 list.members.append(.init(address: address, omitted: Int(clamping: response.omitted)))
                 reports += response.sessions.map { ($0, address) }
-            case .failure(let error): list.members.append(.init(address: address, problem: Self.problem(error)))
+            case .failure(let error): list.members.append(.init(address: address, problem: Self.reason(for: error)))
             }
         }
         list.sessions = reports.sorted { $0.report.precedes($1.report) }.map { .init($0.report, on: $0.member) }
@@ -40,8 +40,8 @@ extension DqliteCluster {
         let request = EndSessionRequest(number: number)
         for (address, result) in try await self.askMembers(request, DqliteCallOptions(timeout: .seconds(10))) {
             guard case .failure(let error) = result else { return true }
-            if error.server?.extendedResultCode == FailureCode.notFound || error.cause == .unknownRequest { continue }
-            doubts += "\n  \(address): \(Self.problem(error))"
+            if error.server?.extendedResultCode == FailureCode.notFound { continue }
+            doubts += "\n  \(address): \(Self.reason(for: error))"
         }
         guard doubts.isEmpty else {
             throw DqliteError(.connectFailed, reason: "no member that has responded has the session \(id)" + doubts)

@@ -142,17 +142,7 @@ public struct DqliteCluster: Sendable {
 
     func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {
         try await self.withConnection(to: address) { connection throws(DqliteError) in
-            if let status = try await connection.askIfSupported(StatusRequest(), .defaults) { return status.report }
-            let response = try await connection.ask(ClusterRequest(format: 1), .defaults)
-            // An older node names itself as the leader only while it serves clients.
-            var report = NodeReport()
-            report.members = response.servers.map {
-                MemberReport(serverID: $0.serverID, address: $0.address, role: $0.role)
-            }
-            report.serverID = response.servers.first { $0.address == address.description }?.serverID ?? 0
-            report.leaderID = try await connection.ask(LeaderRequest(), .defaults).serverID
-            report.serving = report.leaderID != 0 && report.leaderID == report.serverID
-            return report
+            try await connection.ask(StatusRequest(), .defaults).report
         }
     }
 

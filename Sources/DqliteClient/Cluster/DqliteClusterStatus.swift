@@ -18,7 +18,7 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public static let down = Health(description: "down")
     }
 
-    /// A member. Its own figures are `nil` if it does not respond to the caller, or runs an older program.
+    /// A member. Its own figures are `nil` if it does not respond to the caller.
     public struct Member: Hashable, Sendable, Identifiable {
         public var id: UInt64
         /// The address in the configuration of the cluster, which a client may have set to any text.
@@ -74,7 +74,7 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var name: String
         /// The size of its file in bytes, without the changes since the last checkpoint.
         public var fileSize: UInt64
-        /// The size of all its pages in bytes, with the newest changes, or `nil` if the node is too old to report it.
+        /// The size of all its pages in bytes, with the newest changes, or `nil` if the node does not know it.
         public var size: UInt64?
         /// The bytes of ``size`` that are in free pages. New rows reuse them, and `VACUUM` releases them.
         public var freeSize: UInt64?
@@ -98,13 +98,13 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var error: String?
     }
 
-    /// The ID of the cluster, which names its backups, or `nil` if the nodes are too old to report it.
+    /// The ID of the cluster, which names its backups, or `nil` if no node has reported it.
     public var clusterID: String?
     /// The members, in the order in which they joined.
     public var members: [Member] = []
     /// The ID of the leader, or `nil` if the caller has reached none that serves clients.
     public var leader: UInt64?
-    /// The version of the cluster, or `nil` if the nodes are too old to report it. See `docs/upgrading.md`.
+    /// The version of the cluster, or `nil` if no node has reported it. See `docs/upgrading.md`.
     public var version: Int?
     /// The databases of the leader. Without a leader, those of the node with the newest data.
     public var databases: [Database] = []

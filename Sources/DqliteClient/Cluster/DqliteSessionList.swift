@@ -23,7 +23,7 @@ public struct DqliteSessionList: Hashable, Sendable {
         public var stateAge: Duration
         /// Whether a transaction is open, or the snapshot of a live query.
         public var isInTransaction: Bool
-        /// The time since that transaction began, or `nil` without one, or if the member is too old to report it.
+        /// The time since that transaction began, or `nil` without one.
         public var transactionAge: Duration?
         /// Whether the session has the write lock of its database.
         public var holdsWriteLock: Bool

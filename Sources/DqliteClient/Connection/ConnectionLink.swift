@@ -20,12 +20,10 @@ final class ConnectionLink: Sendable {
     private let openSessions = Atomic<Int>(0)
     /// The newest revision that the node may know, by kind of request. A kind is missing if the node has not rejected
     /// any of its revisions.
-    private let newestRevisions = Mutex<[AnyRequestKind: UInt8]>([:])
+    private let newestRevisions = Mutex<[RequestKind: UInt8]>([:])
     /// Whether the node reads the revision of requests, or `nil` if this is not known yet. See
     /// ``Requester/nodeReadsRevisions()``.
     let readsRevisions = Mutex<Bool?>(nil)
-    /// Whether the node has rejected a ``FormerClusterRequest`` as unknown.
-    let needsClusterRequest = Atomic(false)
     /// The leader that the node has last named, and how long that response took.
     let lastAnswer: Mutex<(leader: DqliteAddress?, time: TimeAmount)> = Mutex((nil, .zero))
 
@@ -77,10 +75,10 @@ final class ConnectionLink: Sendable {
     func endSession() -> Bool { self.openSessions.wrappingSubtract(1, ordering: .acquiringAndReleasing).newValue == 0 }
 
     /// Returns the newest revision that the node may know for a kind of request.
-    func newestRevision(of kind: AnyRequestKind) -> UInt8 { self.newestRevisions.withLock { $0[kind] ?? .max } }
+    func newestRevision(of kind: RequestKind) -> UInt8 { self.newestRevisions.withLock { $0[kind] ?? .max } }
 
     /// Records that the node knows no revision after `revision` for a kind of request.
-    func limitRevision(of kind: AnyRequestKind, to revision: UInt8) {
+    func limitRevision(of kind: RequestKind, to revision: UInt8) {
         self.newestRevisions.withLock { $0[kind] = min($0[kind] ?? .max, revision) }
     }
 

@@ -87,13 +87,13 @@ extension DqliteConnection {
     /// Lets the cluster use the newest formats that the leader supports. Afterwards, no node can be rolled back to an
     /// older program. This requires the protobuf encoding and a connection to the leader. See `docs/upgrading.md`.
     ///
-    /// - Returns: The version of the cluster, or `nil` if the leader is too old to raise it.
+    /// - Returns: The version of the cluster.
     /// - Throws: An error that names the members that are older than the leader or do not respond.
     @discardableResult
     public func raiseClusterVersion(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> Int? {
-        try await self.askIfSupported(RaiseVersionRequest(), options, file, line).map { Int(clamping: $0.version) }
+        Int(clamping: try await self.ask(RaiseVersionRequest(), options, file, line).version)
     }
 
     /// Returns the node's description of itself.
@@ -153,11 +153,7 @@ extension DqliteConnection {
     public func databaseNames(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> [String] {
-        guard let response = try await self.askIfSupported(ListDatabasesRequest(), options, file, line) else {
-            throw DqliteError(
-                .invalidQuery, reason: "the node is too old to list its databases", file: file, line: line)
-        }
-        return response.names
+        try await self.ask(ListDatabasesRequest(), options, file, line).names
     }
 
     /// Deletes a database on all nodes. This requires the protobuf encoding and a connection to the leader.
@@ -169,24 +165,9 @@ extension DqliteConnection {
         _ = try await self.ask(DeleteDatabaseRequest(name: name), options, file, line)
     }
 
-    /// Sends a request in the form that the node knows. Returns `nil` if the node is too old for the operation.
-    func askIfSupported<Message: FormerClusterRequest>(
-        _ message: Message, _ options: DqliteCallOptions, _ file: String = #fileID, _ line: Int = #line
-    ) async throws(DqliteError) -> Message.Response? {
-        if !self.link.needsClusterRequest.load(ordering: .relaxed) {
-            do throws(DqliteError) {
-                return try await self.ask(message, options, file, line)
-            } catch {
-                guard error.cause == .unknownRequest else { throw error }
-                self.link.needsClusterRequest.store(true, ordering: .relaxed)
-            }
-        }
-        return Message.response(in: try await self.ask(message.clusterRequest, options, file, line))
-    }
-
     /// Sends a request outside of the session. With the protobuf encoding, it therefore does not wait for the session's
     /// other requests.
-    func ask<Message: AnyRequestWithResponse>(
+    func ask<Message: RequestWithResponse>(
         _ message: Message, _ options: DqliteCallOptions, _ file: String = #fileID, _ line: Int = #line
     ) async throws(DqliteError) -> Message.Response {
         do throws(DqliteError) {

@@ -29,10 +29,8 @@ extension DqliteConnection {
             let isLast = offset == source.size
             do throws(DqliteError) {
                 let options = DqliteCallOptions(timeout: isLast ? timeout : .seconds(60))
-                if let response = try await self.askIfSupported(UploadRequest(piece: upload), options) {
-                    if isLast { return response.rebuiltIndexes }
-                    continue
-                }
+                let response = try await self.ask(UploadRequest(piece: upload), options)
+                if isLast { return response.rebuiltIndexes }
             } catch {
                 if error.code == .cancelled || error.code == .deadlineExceeded {
                     return try await self.cancel(upload, isComplete: isLast, because: error)
@@ -40,7 +38,6 @@ extension DqliteConnection {
                 guard isLast else { throw error.with(outcome: .notCommitted) }
                 throw error.server == nil ? error.with(outcome: .unknown) : error
             }
-            throw DqliteError(.invalidQuery, reason: "an import needs the protobuf encoding, and a newer leader")
         }
     }
 
@@ -50,7 +47,7 @@ extension DqliteConnection {
     {
         let request = UploadRequest(piece: Upload(name: upload.name, fileID: upload.fileID, cancels: true))
         // This task is canceled, so it could send nothing.
-        let result = await Task { try await self.askIfSupported(request, .init(timeout: .seconds(600))) }.result
+        let result = await Task { try await self.ask(request, .init(timeout: .seconds(600))) }.result
         guard case .failure(let failure) = result else { return (try? result.get())?.rebuiltIndexes ?? [] }
         let server = (failure as? DqliteError)?.server
         let isKnown = server?.extendedResultCode == FailureCode.interrupted

@@ -125,6 +125,9 @@ public final class DqliteConnection: DqliteQueryable {
         let requester = Requester(link: link, configuration: configuration, sessionID: sessionID)
         do throws(DqliteError) {
             let response = try await requester.call(OpenRequest(name: database), deadline: deadline)
+            guard link.encoding == .dqlite || response.has(.sessionState) else {
+                throw DqliteError(.connectFailed, reason: "the node at \(address) is too old; upgrade the node")
+            }
             return DqliteConnection(
                 link: link, sessionID: sessionID, opened: response, address: address,
                 database: database, configuration: configuration, eventLoopGroup: eventLoopGroup, logger: logger)
@@ -149,7 +152,6 @@ public final class DqliteConnection: DqliteQueryable {
     func shared(with database: String) -> DqliteConnection? {
         guard self.sessionID == 0 else { return nil }
         if database.hasSameBytes(as: self.database) { return self }
-        guard self.opened.has(.sharedConnections) else { return nil }
         return DqliteConnection(
             link: self.link, sessionID: 0, opened: self.opened, address: self.address, database: database,
             configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger,
@@ -351,8 +353,8 @@ public final class DqliteConnection: DqliteQueryable {
             link: self.link, configuration: self.configuration, sessionID: self.sessionID,
             inTransaction: inTransaction, sendsHeartbeats: self.opened.heartbeatIntervalMilliseconds > 0,
             mayBeInTransaction: self.sessionID != 0 && self.manualTransaction.withLock { $0.mayBeOpen },
-            database: self.namesDatabase ? self.database : "", servesLocalReads: self.opened.has(.localReads),
-            knowsResolve: self.opened.has(.resolve), turn: self.sessionID == 0 ? nil : self.turn.withLock { $0 })
+            database: self.namesDatabase ? self.database : "",
+            turn: self.sessionID == 0 ? nil : self.turn.withLock { $0 })
     }
 
     var isOpen: Bool { !self.isClosed.load(ordering: .acquiring) && self.link.isActive }
@@ -382,4 +384,9 @@ extension DqliteExecuteResult {
         self.init(
             lastInsertRowID: response.lastInsertRowID, changes: Int64(clamping: response.rowsAffected))
     }
+}
+
+extension DatabaseResponse {
+    /// Returns `true` if the node has listed a feature. The dqlite encoding has none.
+    func has(_ feature: Feature) -> Bool { self.features.contains(feature) }
 }

@@ -10,10 +10,15 @@ struct ExactlyOnceWrite: Hashable, Sendable {
     /// Whether to ask for the response of the write instead of running it.
     var resolves = false
 
-    func mark(_ request: inout Request) {
-        request.exactlyOnceSession = self.session
-        request.exactlyOnceSequence = self.sequence
-        if self.resolves { request.resolveAfter = max(1, self.floor) }
+    /// Makes a request this write, or replaces it with the question for the write's response.
+    func mark(_ request: inout Request, returnsRows: Bool) {
+        if self.resolves {
+            let write = ResolveRequest(session: self.session, sequence: self.sequence, after: max(1, self.floor))
+            request.body = returnsRows ? .resolveRows(ResolveRowsRequest(write: write)) : .resolve(write)
+        } else {
+            request.exactlyOnceSession = self.session
+            request.exactlyOnceSequence = self.sequence
+        }
     }
 }
 

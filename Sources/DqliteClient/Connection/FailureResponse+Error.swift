@@ -32,8 +32,6 @@ extension DqliteError {
             code, outcome: outcome, reason: failure.isSafeToLog ? failure.message : nil, message: failure.message,
             server: server, leaderHint: DqliteAddress(failure.leaderAddress))
         if let end = failure.end { self = self.with(end: end) }
-        if failure.unknownRequest { self = self.with(cause: .unknownRequest) }
-        // Nodes up to 0.5.0 also refuse the rest of a script.
         if failure.isOverload, outcome == .notCommitted { self = self.with(cause: .overload) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
     }

@@ -30,10 +30,6 @@ struct Requester: Sendable {
     var acceptsEarlyResponses = false
     /// The database of statements, or an empty string for the one that their session or session 0 has opened.
     var database = ""
-    /// Whether the node knows the fields for local reads.
-    var servesLocalReads = false
-    /// Whether the node knows the requests that resolve writes.
-    var knowsResolve = false
     /// How current the snapshot must be if the requests belong to a `read` that holds one.
     var snapshot: ReadFreshness?
     /// The scheduler of the transaction if the request is a write that a cancellation must not interrupt at once.
@@ -64,7 +60,7 @@ struct Requester: Sendable {
     ///   - sql: The SQL, if it may contain several statements.
     ///   - ignoringCancellation: Whether to keep waiting if the task is canceled.
     ///   - onLate: Called with a response that arrives after the task has stopped waiting.
-    func call<Message: AnyRequestWithResponse>(
+    func call<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8? = nil, options: DqliteCallOptions = .defaults,
         deadline: NIODeadline? = nil, sql: String? = nil, ignoringCancellation: Bool = false,
         onLate: (@Sendable (Message.Response) -> Void)? = nil
@@ -78,7 +74,7 @@ struct Requester: Sendable {
     }
 
     /// A request that was sent, and whose response has not been read.
-    struct Pending<Message: AnyRequestWithResponse>: PendingRequest {
+    struct Pending<Message: RequestWithResponse>: PendingRequest {
         let id: UInt64
         let link: ConnectionLink
         let completion: Completion<ReceivedResponse>
@@ -110,7 +106,7 @@ struct Requester: Sendable {
     }
 
     /// Sends a request that has a single response, without waiting for the response.
-    func send<Message: AnyRequestWithResponse>(
+    func send<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8 = 0, options: DqliteCallOptions, deadline: NIODeadline? = nil,
         sql: String? = nil, onLate: (@Sendable (Message.Response) -> Void)? = nil
     ) throws(DqliteError) -> Pending<Message> {
@@ -130,13 +126,13 @@ struct Requester: Sendable {
     }
 
     /// Sends a request without waiting for the response.
-    func post<Message: AnyRequestWithResponse>(_ message: Message) {
+    func post<Message: RequestWithResponse>(_ message: Message) {
         _ = try? self.send(message, revision: message.lowestRevision, options: .defaults)
     }
 
     /// Sends a request in the protobuf encoding, and calls `completion` on any thread when it has ended.
     func post(
-        _ message: some AnyRequestWithResponse,
+        _ message: some RequestWithResponse,
         completion: @escaping @Sendable (Result<ReceivedResponse, DqliteError>) -> Void
     ) {
         guard
@@ -150,27 +146,27 @@ struct Requester: Sendable {
     ///
     /// Sending the request again is safe, because the node does not run a request in an unknown revision. The
     /// connection remembers the revision, so later requests of the same kind are sent only once.
-    private func negotiating<Message: AnyRequestWithResponse, Result>(
+    private func negotiating<Message: RequestWithResponse, Result>(
         _ message: Message, _ revision: UInt8?, _ body: (UInt8) async throws(DqliteError) -> Result
     ) async throws(DqliteError) -> Result {
         try await self.check(message)
         let lowest = revision ?? message.lowestRevision
-        let newest = revision ?? message.fullRevision
+        let newest = revision ?? message.newestRevision
         guard newest > lowest, self.link.encoding == .dqlite else { return try await body(lowest) }
-        var next = max(lowest, min(newest, self.link.newestRevision(of: Message.anyKind)))
+        var next = max(lowest, min(newest, self.link.newestRevision(of: Message.kind)))
         while true {
             do throws(DqliteError) {
                 return try await body(next)
             } catch {
                 guard next > lowest, error.cause == .unknownRevision else { throw error }
                 next -= 1
-                self.link.limitRevision(of: Message.anyKind, to: next)
+                self.link.limitRevision(of: Message.kind, to: next)
             }
         }
     }
 
     /// Throws an error if the node would read wrong values for the parameters.
-    private func check(_ message: some AnyRequestMessage) async throws(DqliteError) {
+    private func check(_ message: some RequestMessage) async throws(DqliteError) {
         // Only a request with more than 255 parameters needs a later revision.
         guard message.lowestRevision > 0, try await !self.nodeReadsRevisions() else { return }
         throw DqliteError(
@@ -191,7 +187,7 @@ struct Requester: Sendable {
     }
 
     /// Sends a request that returns rows, and waits for the first part of the result.
-    func rows<Message: AnyRequestWithResponse>(
+    func rows<Message: RequestWithResponse>(
         _ message: Message, options: DqliteCallOptions, deadline: NIODeadline? = nil, origin: RowOrigin
     ) async throws(DqliteError) -> DqliteRowSequence where Message.Response == RowsResponse {
         try await self.check(message)
@@ -210,7 +206,7 @@ struct Requester: Sendable {
         rows.origin = origin
         rows.wantsDigest = options.context.wantsDigest
         if let job = RunningJob.current, self.link.encoding == .protobuf, !origin.query.onlyReads { rows.job = job }
-        // Nodes up to 0.5.0 undo a write of a session if it is canceled, even after its first rows (rule 70).
+        // In the dqlite encoding, only the end of a write tells whether it has ended its transaction (rule 70).
         if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
         self.submit(request, reply: .parts(stream))
         do throws(DqliteError) {
@@ -249,7 +245,7 @@ struct Requester: Sendable {
         }
     }
 
-    private func makeStream<Message: AnyRequestWithResponse>(
+    private func makeStream<Message: RequestWithResponse>(
         _ message: Message, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> (OutgoingRequest, ResponseStream) {
         var request = try self.makeRequest(
@@ -266,18 +262,18 @@ struct Requester: Sendable {
     }
 
     /// - Parameter timeout: The time limit in the envelope.
-    private func makeRequest<Message: AnyRequestWithResponse>(
+    private func makeRequest<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> OutgoingRequest {
         // A request that closes its session does not wait for the earlier ones.
-        let closes = Message.anyKind == .closeSession
+        let closes = Message.kind == .closeSession
         var request = OutgoingRequest(
-            id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.anyKind,
+            id: self.link.makeRequestID(), bytes: ByteBuffer(), responseKind: Message.Response.kind,
             canBeInterrupted: Message.canBeInterrupted, mayWrite: Message.mayWrite,
             deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
-            isCleanup: closes || Message.anyKind == .finalize, ending: self.ending, task: ReaderTask.current)
+            isCleanup: closes || Message.kind == .finalize, ending: self.ending, task: ReaderTask.current)
         (request.bytes, request.header, request.envelope) = try self.encode(
             message, id: request.id, revision: revision, timeout: timeout, options: options)
         return request
@@ -285,15 +281,15 @@ struct Requester: Sendable {
 
     /// Returns the frame of a request. For a node in the same process, returns its body and its envelope instead.
     /// For a request in a turn (rule 86), returns both the frame and the envelope.
-    private func encode<Message: AnyRequestWithResponse>(
+    private func encode<Message: RequestWithResponse>(
         _ message: Message, id: UInt64, revision: UInt8, timeout: Duration?, options: DqliteCallOptions
     ) throws(DqliteError) -> (ByteBuffer, RequestHeader?, OutgoingRequest.Envelope?) {
         var options: DqliteCallOptions = options
         if let snapshot {
-            guard !Message.mayWrite || Message.anyKind == .querySQL else { throw .onlyQueries }
+            guard !Message.mayWrite || Message.kind == .querySQL else { throw .onlyQueries }
             options.readConsistency = .local(maximumLag: snapshot.maximumLag)
             options.context.minimumIndex = snapshot.minimumIndex
-            options.context.holdsSnapshot = Message.anyKind == .querySQL
+            options.context.holdsSnapshot = Message.kind == .querySQL
         }
         let consistency = options.readConsistency
         var buffer = ByteBuffer()
@@ -312,9 +308,8 @@ struct Requester: Sendable {
         case .protobuf:
             var request = Request(
                 requestID: id, sessionID: self.sessionID, timeoutMilliseconds: timeout.map(Self.milliseconds) ?? 0,
-                window: Message.Response.anyKind == .rows ? UInt64(self.configuration.resultWindow) : 0,
-                inTransaction: self.inTransaction)
-            request.anyBody = message.anyBody
+                window: Message.Response.kind == .rows ? UInt64(self.configuration.resultWindow) : 0,
+                inTransaction: self.inTransaction, body: message.body)
             if Message.needsDatabase { request.database = self.database }
             request.wantsDeclaredTypes = options.includesDeclaredTypes
             request.wantsEnd = Message.needsDatabase && (self.inTransaction || self.mayBeInTransaction)
@@ -325,39 +320,38 @@ struct Requester: Sendable {
             }
             request.acceptsEarlyResponse =
                 self.acceptsEarlyResponses || (options.context.beginsTransaction && options.sharesCommits)
-            options.context.write?.mark(&request)
+            options.context.write?.mark(&request, returnsRows: Message.Response.kind == .rows)
             request.sendsHeartbeats =
                 self.sendsHeartbeats
                 && (self.inTransaction || self.mayBeInTransaction || options.context.beginsTransaction)
             let consistency = consistency ?? self.configuration.readConsistency
-            if self.servesLocalReads, Message.needsDatabase {
+            if Message.needsDatabase {
                 request.minimumCommitIndex = max(options.context.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
                 request.holdsSnapshot = options.context.holdsSnapshot
                 request.wantsDigest = options.context.wantsDigest
-                request.awaitsChange = options.context.awaitsChange && Message.anyKind != .awaitChange
             }
             switch consistency?.base {
             case nil: break
             case .linearizable: request.readConsistency = .linearizable
             case .leader: request.readConsistency = .leader
-            // An older node ignores the token, so it has to ask the leader.
-            case .local where !self.servesLocalReads: request.readConsistency = .stale
             case .stale(let maximumLag), .local(let maximumLag, _):
                 request.readConsistency = .stale
                 // Round down, so that the data is never too old. Zero makes the node ask the leader each time.
                 request.maximumStalenessMilliseconds =
                     maximumLag < .milliseconds(1) ? 0 : Self.milliseconds(maximumLag)
             }
-            if self.link.isLocal {
-                header = RequestHeader(request, anyKind: Message.anyKind)
+            if self.link.isLocal, options.context.write?.resolves == true, let question = request.body?.message {
+                header = RequestHeader(request, kind: type(of: question).kind)
+                buffer.writeBytes(question.protobufBytes())
+            } else if self.link.isLocal {
+                header = RequestHeader(request, kind: Message.kind)
                 buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: message.protobufEncodedSize) { memory in
                     var writer = ProtobufWriter(memory)
                     message.encodeProtobuf(into: &writer)
                     return writer.count
                 }
             } else {
-                if self.knowsResolve { request.useResolveRequest(forRows: Message.Response.anyKind == .rows) }
                 buffer.writeEnvelope(request)
                 if self.turn != nil { envelope = OutgoingRequest.Envelope(request) }
             }
@@ -394,7 +388,7 @@ extension ReceivedResponse {
     ///
     /// - Parameter revision: The message's revision in the dqlite encoding, or `nil` to use the revision in the frame's
     ///   header.
-    func message<Response: AnyResponseMessage>(
+    func message<Response: ResponseMessage>(
         as _: Response.Type = Response.self, revision: UInt8? = nil
     ) throws(WireError) -> Response {
         if let decoded = self.decoded {

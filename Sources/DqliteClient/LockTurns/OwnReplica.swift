@@ -28,7 +28,7 @@ package protocol PrivateCopy: Sendable {
 /// The response of a ``PrivateCopy`` to a statement.
 package struct CopyResponse: Sendable {
     package enum Body: Sendable {
-        case whole(Response.AnyBody)
+        case whole(Response.Body)
         case rows(ByteBuffer)
     }
 

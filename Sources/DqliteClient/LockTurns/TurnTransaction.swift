@@ -92,7 +92,7 @@ final class TurnTransaction: @unchecked Sendable {
 
     private func requestTurn(_ call: Call, _ state: inout LockTurns.State) {
         var request: OutgoingRequest = call.request
-        request.changeEnvelope { $0.anyBody = .beginTurn(BeginTurnRequest(ticket: self.ticket)) }
+        request.changeEnvelope { $0.body = .beginTurn(BeginTurnRequest(ticket: self.ticket)) }
         request.responseKind = .turn
         self.phase = .waiting(until: request.deadline ?? .distantFuture)
         self.beginning = call.reply
@@ -118,7 +118,7 @@ final class TurnTransaction: @unchecked Sendable {
         if response.index != 0, state.waiting.removeValue(forKey: self.ticket) != nil {
             return LockTurn.begin(response, of: self, &state)
         }
-        // The turn to which the leader has assigned it has not reached it. A leader of 0.7.0 never assigns it anew.
+        // The turn to which the leader has assigned it has not reached it.
         if case .waiting = self.phase { self.move(&state) }
     }
 
@@ -198,7 +198,7 @@ final class TurnTransaction: @unchecked Sendable {
         let replay = ReplayRequest(
             sql: ending.rawValue, statements: exchange(&self.statements, with: []))
         call.request.changeEnvelope {
-            $0.anyBody = .replay(replay)
+            $0.body = .replay(replay)
             $0.inTransaction = true
         }
         self.link.submit(call.request, reply: call.reply)
@@ -266,7 +266,7 @@ extension ReplayedStatement {
     fileprivate init?(_ request: Request) {
         guard request.inTransaction else { return nil }
         self.init()
-        switch request.anyBody {
+        switch request.body {
         case .execSQL(let body):
             self.sql = body.sql
             self.parameters = body.parameters

@@ -16,9 +16,9 @@ extension DqliteClient {
     ///
     /// That check reads whole tables while it holds the write lock. It covers each table that gets a foreign key,
     /// changes its rows, or drops or renames a column. It also covers the tables that refer to such a table, to a
-    /// dropped or renamed one, or to a changed unique index. It covers all tables if about 500 or more change, with the
-    /// dqlite encoding, and on a leader that is too old to report changes. If a key refers to columns that are not
-    /// unique, the check skips its table, and logs a warning.
+    /// dropped or renamed one, or to a changed unique index. It covers all tables if about 500 or more change, and with
+    /// the dqlite encoding. If a key refers to columns that are not unique, the check skips its table, and logs a
+    /// warning.
     ///
     /// If the leader cannot use a function or a collation yet, this waits. An instance that has newer ones than the
     /// leader takes the leadership first.

@@ -39,7 +39,7 @@ struct ForeignKeyCheck {
         return try await self.transaction.records(query, as: Reference.self, options: self.options()).collect()
     }
 
-    /// Returns no names if the node is too old, or has lost count.
+    /// Returns no names with the dqlite encoding, or if the node has lost count.
     private func changedTables() async throws(DqliteError) -> [String] {
         // C dqlite rejects a query without columns, which an unknown PRAGMA is.
         guard self.transaction.connection.link.encoding == .protobuf else { return [] }

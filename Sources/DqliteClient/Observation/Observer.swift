@@ -217,18 +217,14 @@ final class Observer<Value> {
         let value = try result.get()
         options.context.awaitsChange = true
         options.context.wantsDigest = false
-        if session.opened.has(.awaitChange) {
-            // With `reads`, the node wakes the client only if the rows differ. Leave them out if the program is about
-            // to handle rows. It may delete one that another client inserts again, and only the changed pages would
-            // show that (rule 53).
-            let isResult = evenIfEqual || summary.digest != self.digest
-            var request = AwaitChangeRequest()
-            if !isResult || !summary.hasRows { request.reads = summary.reads ?? [] }
-            if failures > 0 || request.protobufEncodedSize > Self.maximumCheckSize { request.reads = [] }
-            self.change = try session.requester.send(request, options: options)
-        } else {
-            self.change = try session.requester.send(ExecSQLRequest(sql: ""), options: options)
-        }
+        // With `reads`, the node wakes the client only if the rows differ. Leave them out if the program is about to
+        // handle rows. It may delete one that another client inserts again, and only the changed pages would show that
+        // (rule 53).
+        let isResult = evenIfEqual || summary.digest != self.digest
+        var request = AwaitChangeRequest()
+        if !isResult || !summary.hasRows { request.reads = summary.reads ?? [] }
+        if failures > 0 || request.protobufEncodedSize > Self.maximumCheckSize { request.reads = [] }
+        self.change = try session.requester.send(request, options: options)
         let now = self.client.now
         let pause: TimeAmount = min(now - start, .seconds(1))
         self.nextRun = now + (isNew ? .zero : pause)

@@ -23,7 +23,7 @@ extension Readers {
                 on: link, address: address, database: self.database, configuration: self.dialer.configuration,
                 eventLoopGroup: self.dialer.eventLoopGroup, logger: self.dialer.logger, deadline: deadline,
                 isStateless: true)
-            try self.begin(on: link, to: address, isSupported: first.opened.has(.localReads)) {
+            try self.begin(on: link) {
                 first.link.close(await self.monitor(first))
                 self.state.withLock { $0.observing.removeAll { $0 === first } }
             }

@@ -4,7 +4,7 @@ import Synchronization
 final class ReadFloor: Sendable {
     /// The highest commit index in a response from another process.
     private let received = Atomic<UInt64>(0)
-    /// Whether the leader is too old to report commit indexes, so that the client does not know its own writes.
+    /// Whether the client does not know its own writes, because the dqlite encoding has no commit indexes.
     private let isUnknown = Atomic(false)
     private let localIndex: @Sendable () -> UInt64
 
@@ -16,12 +16,7 @@ final class ReadFloor: Sendable {
     }
 
     /// Call this before the client uses a new leader.
-    ///
-    /// - Parameter applied: An entry that includes all writes of earlier leaders.
-    func foundLeader(servingLocalReads: Bool, applied: UInt64) {
-        if servingLocalReads, self.isUnknown.load(ordering: .acquiring) { self.raise(to: applied) }
-        self.isUnknown.store(!servingLocalReads, ordering: .releasing)
-    }
+    func foundLeader(servingLocalReads: Bool) { self.isUnknown.store(!servingLocalReads, ordering: .releasing) }
 
     /// The token. If the client does not know its own writes, a read with this token waits for all committed entries.
     var token: DqliteReadToken {

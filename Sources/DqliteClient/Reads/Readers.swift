@@ -98,9 +98,7 @@ final class Readers: Sendable {
         } open: { link throws(DqliteError) in
             let member = try await MemberConnection(
                 on: link, address: address, database: self.database, dialer: self.dialer)
-            try self.begin(on: link, to: address, isSupported: member.servesLocalReads) {
-                await self.monitor(member, isLocal: link.isLocal)
-            }
+            try self.begin(on: link) { await self.monitor(member, isLocal: link.isLocal) }
             self.state.withLock { exchange(&$0.connection, with: member) }?.retire()
             return member
         }
@@ -134,19 +132,12 @@ final class Readers: Sendable {
         }
     }
 
-    /// Starts the monitor of a new connection. Closes the connection and throws if the client cannot use it.
-    func begin(
-        on link: ConnectionLink, to address: DqliteAddress, isSupported: Bool,
-        monitor: @escaping @Sendable () async -> Void
-    ) throws(DqliteError) {
+    /// Starts the monitor of a new connection. Closes the connection and throws if the client has shut down.
+    func begin(on link: ConnectionLink, monitor: @escaping @Sendable () async -> Void) throws(DqliteError) {
         self.wasUsed.store(true, ordering: .releasing)
-        if isSupported, case .enqueued = self.monitors.continuation.yield(monitor) { return }
-        let error =
-            isSupported
-            ? LeaderBoard.shutDown
-            : DqliteError(.connectFailed, reason: "\(address) is too old for local reads and live queries; upgrade it")
-        link.close(error)
-        throw error
+        if case .enqueued = self.monitors.continuation.yield(monitor) { return }
+        link.close(LeaderBoard.shutDown)
+        throw LeaderBoard.shutDown
     }
 
     /// Closes the connection for local reads if the member does not respond while reads wait for it.

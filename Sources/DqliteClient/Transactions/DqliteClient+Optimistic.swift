@@ -31,7 +31,6 @@ extension DqliteClient {
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value, on session: DqliteConnection,
         _ freshness: ReadFreshness, _ options: DqliteCallOptions
     ) async throws(DqliteError) -> (end: Result<Value, any Error>, batch: DqliteBatch)? {
-        guard session.opened.has(.checkedReads) else { return nil }
         var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local)
         own.context.minimumIndex = freshness.minimumIndex
         own.context.wantsDigest = true
@@ -68,12 +67,5 @@ extension DqliteClient {
             guard error.server?.extendedResultCode == FailureCode.changedRead else { throw error }
             return nil
         }
-    }
-}
-
-extension DqliteError {
-    /// The error of a batch whose reads the leader is too old to check.
-    static var uncheckedReads: DqliteError {
-        DqliteError(.sqlite, server: ServerInfo(extendedResultCode: FailureCode.changedRead, message: ""))
     }
 }

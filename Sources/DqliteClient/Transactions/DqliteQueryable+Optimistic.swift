@@ -12,7 +12,7 @@ extension DqliteQueryable {
     /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
     /// If a read has changed or failed, the closure runs again with the write lock, as in
     /// ``write(timeout:file:line:_:)``. It also holds the lock in a transaction, on a ``DqliteConnection``, and with
-    /// older nodes. The reads are also checked if the closure throws or writes nothing.
+    /// the dqlite encoding. The reads are also checked if the closure throws or writes nothing.
     ///
     /// The closure cannot read its own writes, so a query after the first write fails, even in a child task. Calls on
     /// the database itself fail too. Generated functions work on both parameters of the closure.

@@ -103,7 +103,7 @@ final class TransactionState: Sendable {
     }
 
     /// Follows a result whose first part has arrived. Its caller takes the statement for a success, and may never read
-    /// an error. Nodes up to 0.5.0 undo such a write alone if it fails, so the transaction must not be committed then.
+    /// an error. If such a write fails, the transaction must therefore not be committed (rule 70).
     func opened(_ result: ResponseStream, of query: DqliteQuery) {
         guard !result.hasSucceeded else { return }
         // A slow loop must not lose its snapshot, which ends if the node has to pause a result for too long.

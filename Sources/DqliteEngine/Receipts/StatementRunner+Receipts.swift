@@ -52,9 +52,9 @@ extension StatementRunner {
     private func receipt(of write: WriteID, _ response: Execution.Response?) -> Receipt {
         var receipt = Receipt(session: write.session, sequence: write.sequence)
         switch response {
-        case .result(let result): receipt.anyResponse = .result(result)
-        case .failure(let error), .rejection(let error): receipt.anyResponse = self.receipt(of: error)
-        case .stopped(let reason, _): receipt.anyResponse = self.receipt(of: EngineError(reason))
+        case .result(let result): receipt.response = .result(result)
+        case .failure(let error), .rejection(let error): receipt.response = self.receipt(of: error)
+        case .stopped(let reason, _): receipt.response = self.receipt(of: EngineError(reason))
         // The rows of a write are held, unless it has no columns.
         case .rows: receipt.rows = [self.running.context.wantsSessionState ? self.trailerOfStatement : []]
         case .heldRows(let held): if held.size <= Self.maximumReceiptSize { receipt.rows = held.parts }
@@ -65,7 +65,7 @@ extension StatementRunner {
 
     private var trailerOfStatement: [UInt8] { self.running.run.statement.map(self.trailer(of:)) ?? [] }
 
-    private func receipt(of error: EngineError) -> Receipt.AnyResponse {
+    private func receipt(of error: EngineError) -> Receipt.Response {
         // RAISE(FAIL) can produce a message of any length.
         let message = String(decoding: error.message.utf8.prefix(4096), as: UTF8.self)
         var failure = FailureResponse(code: error.code, message: message, outcome: .committed)
@@ -77,7 +77,7 @@ extension StatementRunner {
     func resolve(_ write: WriteID, after floor: LogIndex) throws(EngineError) -> Execution.Response {
         let receipt = try self.database.resolve(write, after: floor)
         let wantsRows = self.running.kind == .query || self.running.kind == .querySQL
-        switch receipt.anyResponse {
+        switch receipt.response {
         case .result(let result) where !wantsRows: return .result(result)
         case .failure(let failure):
             var error = EngineError(code: failure.code, quoting: failure.message, outcome: .committed)

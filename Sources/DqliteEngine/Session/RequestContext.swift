@@ -64,7 +64,6 @@ package struct RequestContext: Hashable, Sendable {
         }
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         self.holdsSnapshot = header.holdsSnapshot
-        self.awaitsChange = header.awaitsChange
         self.wantsDeclaredTypes = header.wantsDeclaredTypes
         self.acceptsEarlyResponse = header.acceptsEarlyResponse
         self.wantsEnd = header.wantsEnd
@@ -72,6 +71,5 @@ package struct RequestContext: Hashable, Sendable {
         self.wantsSessionState = header.wantsEnd && header.wantsSessionState
         guard header.exactlyOnceSession != 0 else { return }
         self.write = WriteID(session: header.exactlyOnceSession, sequence: header.exactlyOnceSequence)
-        if header.resolveAfter != 0 { self.resolvesAfter = LogIndex(header.resolveAfter) }
     }
 }

@@ -58,7 +58,7 @@ final class NodeMetrics: Sendable {
         let failures: Tally
         let durations: Durations
 
-        fileprivate init(_ kind: AnyRequestKind, keepsDurations: Bool) {
+        fileprivate init(_ kind: RequestKind, keepsDurations: Bool) {
             let dimensions = [("kind", "\(kind)")]
             self.count = Counter(label: "dqlite_node_requests", dimensions: dimensions)
             self.failures = Tally(Counter(label: "dqlite_node_requests_failed", dimensions: dimensions))
@@ -74,7 +74,7 @@ final class NodeMetrics: Sendable {
     let refusedWrites = Tally(Counter(label: "dqlite_node_writes_refused"))
     let openCount = Atomic<Int>(0)
     private let open = Meter(label: "dqlite_node_connections_open")
-    let requests: [AnyRequestKind: Requests]
+    let requests: [RequestKind: Requests]
     /// The bytes of Raft's messages and snapshots that the node has sent.
     let replicationBytes = Tally(Counter(label: "dqlite_node_replication_sent_bytes"))
     let backupBytes = Tally(Counter(label: "dqlite_node_continuous_backup_sent_bytes"))
@@ -87,7 +87,7 @@ final class NodeMetrics: Sendable {
     /// - Parameter keepsDurations: Whether to fill the buckets, which only `/metrics` reads.
     init(keepsDurations: Bool = false) {
         self.requests = Dictionary(
-            uniqueKeysWithValues: AnyRequestKind.allCases.map { ($0, Requests($0, keepsDurations: keepsDurations)) })
+            uniqueKeysWithValues: RequestKind.allCases.map { ($0, Requests($0, keepsDurations: keepsDurations)) })
         self.logSyncs = Durations(Timer(label: "dqlite_node_log_sync_duration"), isKept: keepsDurations)
         self.lockWaits = Durations(Timer(label: "dqlite_node_write_lock_wait"), isKept: keepsDurations)
         self.countsRequests = keepsDurations || !(MetricsSystem.factory is NOOPMetricsHandler)
@@ -101,7 +101,7 @@ final class NodeMetrics: Sendable {
     }
 
     /// - Parameter kind: The kind of the request, or `nil` if the node does not know it.
-    func requestFinished(_ kind: AnyRequestKind?, since start: NIODeadline, failed: Bool) {
+    func requestFinished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
         guard self.countsRequests, let requests = kind.flatMap({ self.requests[$0] }) else { return }
         let nanoseconds = (NIODeadline.now() - start).nanoseconds
         requests.count.increment()

@@ -214,14 +214,13 @@ import Testing
             })
     }
 
-    /// The fake nodes, like older ones, do not know requests that name their database.
-    @Test(arguments: [WireEncoding.dqlite, .protobuf])
-    func otherDatabasesOfAnOlderNodeUseSessions(_ encoding: WireEncoding) async throws {
-        let sessions = Mutex<[UInt64]>([])
+    /// A request in the dqlite encoding cannot name its database.
+    @Test func otherDatabasesUseTheirOwnConnections() async throws {
+        let count = Mutex(0)
         try await FakeCluster.with(
-            encoding,
+            .dqlite,
             respond: { _, _, exchange in
-                sessions.withLock { $0.append(exchange.request.sessionID) }
+                count.withLock { $0 += 1 }
                 try exchange.respond(done)
             },
             { cluster in
@@ -229,14 +228,11 @@ import Testing
                     for number in 0..<40 {
                         for _ in 0..<2 { try await client.sharingConnections(with: "t\(number)").execute("X") }
                     }
-                    // Only the idle sessions stay open, and session 0.
+                    // Only the idle connections stay open.
                     await cluster.simulation.wait { cluster.connections.flatMap(\.sessions).count <= 17 }
-                    #expect(cluster.connections.count == 1 || encoding == .dqlite)
                 }
             })
-        let used = sessions.withLock { $0 }
-        #expect(used.count == 80)
-        if encoding == .protobuf { #expect(Set(used).subtracting([0]).count == 40) }
+        #expect(count.withLock { $0 } == 80)
     }
 
     @Test func callFailsIfLeaderCannotOpenDatabase() async throws {

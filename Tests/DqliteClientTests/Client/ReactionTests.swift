@@ -65,9 +65,9 @@ import Testing
         #expect(self.row(DqliteError(.transactionEnded, underlyingError: DqliteError(.noLeader))) == "---------")
     }
 
-    @Test func messagesOfReleasedNodesHaveCauses() {
+    @Test func messagesHaveCauses() {
         let table: [(UInt64, String, DqliteError.Cause?)] = [
-            (1005, "unrecognized request type", .unknownRequest), (1, "unrecognized schema version", .unknownRevision),
+            (1, "unrecognized schema version", .unknownRevision),
             (23, "not authorized: no right", .notAuthorized), (23, "the node requires TLS; give", .requiresTLS),
             (1, "no such table: t", .missingName), (1, "no such column: c", .missingName),
             (1, "foreign key mismatch - t", .foreignKeyMismatch), (23, "not authorized", nil),

@@ -94,10 +94,10 @@ final class FakeCluster: Sendable {
         case .open where self.state.withLock({ $0.stallsLiveQueries }):
             guard !self.hasSessions(exchange) else { return }
             self.session(of: exchange) { $0 = Connection.Session() }
-            try exchange.respond(.database(DatabaseResponse(features: [.sharedConnections, .localReads])))
+            try exchange.respondToOpen(adding: [.localReads])
         case .open:
             self.session(of: exchange) { $0 = Connection.Session() }
-            try exchange.respond(.database(DatabaseResponse()))
+            try exchange.respondToOpen()
         case .closeSession:
             self.session(of: exchange) { $0 = nil }
             try exchange.respond(.empty(EmptyResponse()))

@@ -135,7 +135,7 @@ final class FakeNodeHandler: ChannelInboundHandler {
                 let exchange = FakeNode.Exchange(
                     request: request, encoding: self.encoding, channel: context.channel)
                 switch request.body {
-                case .open where self.respondsToOpen: try exchange.respond(.database(DatabaseResponse(databaseID: 0)))
+                case .open where self.respondsToOpen: try exchange.respondToOpen()
                 default: try self.handle(exchange)
                 }
             }
@@ -143,5 +143,13 @@ final class FakeNodeHandler: ChannelInboundHandler {
             Issue.record(error)
             context.close(promise: nil)
         }
+    }
+}
+
+extension FakeNode.Exchange {
+    /// Opens the database, with the feature that a client demands of the protobuf encoding.
+    func respondToOpen(adding features: [Feature] = []) throws {
+        let features = self.encoding == .protobuf ? [.sessionState] + features : []
+        try self.respond(.database(DatabaseResponse(features: features)))
     }
 }

@@ -14,7 +14,7 @@ func frame(_ body: Response.Body, to requestID: UInt64 = 2, in encoding: WireEnc
         return buffer
     }
     let hasTail = (body.message as? StatementResponse).map { $0.tailOffset > 0 } ?? false
-    let message = try #require(Response(body: body).anyBody).message
+    let message = try #require(Response(body: body).body).message
     try buffer.writeDqliteResponse(message, revision: message is ServersResponse || hasTail ? 1 : 0)
     return buffer
 }

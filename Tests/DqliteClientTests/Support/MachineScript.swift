@@ -33,7 +33,7 @@ struct MachineScript<Machine: ConnectionStateMachine> {
     }
 
     mutating func submit(
-        _ id: UInt64, _ responseKind: AnyResponseKind, canBeInterrupted: Bool = true, mayWrite: Bool = true,
+        _ id: UInt64, _ responseKind: ResponseKind, canBeInterrupted: Bool = true, mayWrite: Bool = true,
         deadline: NIODeadline? = nil, session: UInt64 = 0, sql: String? = nil,
         task: Int? = nil, reader: ReaderTask? = nil, closes: UInt64 = 0
     ) throws -> [Decision] {

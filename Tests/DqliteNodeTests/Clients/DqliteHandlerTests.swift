@@ -59,7 +59,7 @@ import Testing
 
     @Test func rejectsInvalidMembershipChanges() throws {
         let test = try self.connected()
-        for request: any AnyRequestMessage in [
+        for request: any RequestMessage in [
             AddRequest(serverID: 1, address: "a:1"), AssignRequest(serverID: 7), RemoveRequest(serverID: 7),
         ] {
             let failure: FailureResponse = try test.call(request)
@@ -84,7 +84,7 @@ import Testing
         #expect(try test.call(LeaderRequest()) == ServerResponse())
         #expect(try test.call(ClusterRequest(format: 1)) == ServersResponse())
         #expect(try test.call(DescribeRequest()) == MetadataResponse(failureDomain: 3))
-        let requests: [any AnyRequestMessage] = [
+        let requests: [any RequestMessage] = [
             OpenRequest(name: "test"), PrepareRequest(), ExecRequest(), QueryRequest(), ExecSQLRequest(),
             QuerySQLRequest(), AddRequest(serverID: 3), AssignRequest(), RemoveRequest(), TransferRequest(),
         ]
@@ -150,7 +150,7 @@ import Testing
 
     @Test func statementsNeedOpenDatabase() throws {
         let test = try self.connected()
-        let requests: [any AnyRequestMessage] = [
+        let requests: [any RequestMessage] = [
             PrepareRequest(), ExecRequest(), QueryRequest(), ExecSQLRequest(), QuerySQLRequest(), FinalizeRequest(),
         ]
         for request in requests {

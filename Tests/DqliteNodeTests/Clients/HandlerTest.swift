@@ -46,7 +46,7 @@ struct HandlerTest {
 
     // MARK: dqlite encoding
 
-    func send(_ message: some AnyRequestMessage, revision: UInt8 = 0) throws {
+    func send(_ message: some RequestMessage, revision: UInt8 = 0) throws {
         var buffer = ByteBuffer()
         try buffer.writeDqliteRequest(message, revision: revision)
         try self.send(buffer)
@@ -63,7 +63,7 @@ struct HandlerTest {
 
     /// Sends a request and returns its only response.
     func call<Message: ResponseMessage>(
-        _ request: some AnyRequestMessage, revision: UInt8 = 0, _: Message.Type = Message.self,
+        _ request: some RequestMessage, revision: UInt8 = 0, _: Message.Type = Message.self,
         responseRevision: UInt8 = 0
     ) throws -> Message {
         try self.send(request, revision: revision)

@@ -18,8 +18,7 @@ import Testing
 
     private static func database(hasTurns: Bool) -> Response.Body {
         var response = DatabaseResponse()
-        (response.heartbeatIntervalMilliseconds, response.sharesConnections) = (500, true)
-        response.servesLocalReads = true
+        response.heartbeatIntervalMilliseconds = 500
         response.features = [
             .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
             .sessionState,
@@ -115,7 +114,6 @@ import Testing
             (self.exec(1), FailureCode.notFound),
             (self.exec(1, session: 3), FailureCode.notFound),
             (Request(requestID: 1), FailureCode.malformedRequest),
-            (Request(requestID: 1, body: .batch(BatchRequest())), FailureCode.error),
             (Request(requestID: 1, exactlyOnceSession: 1, body: .leader(LeaderRequest())), FailureCode.error),
             (Request(requestID: 1, body: .connect(ConnectRequest())), FailureCode.error),
             (Request(requestID: 1, body: .add(AddRequest(serverID: 1))), FailureCode.error),
@@ -223,7 +221,7 @@ import Testing
     @Test func envelopeMatchesMessage() throws {
         let bodies: [Request.Body] = [
             .cancel(CancelRequest(requestID: 4)), .grant(GrantRequest(requestID: 4, bytes: 5)),
-            .closeSession(CloseSessionRequest()), .batch(BatchRequest(atomic: true)), .leader(LeaderRequest(unused: 1)),
+            .closeSession(CloseSessionRequest()), .leader(LeaderRequest(unused: 1)),
             .client(ClientRequest(clientID: 1)), .heartbeat(HeartbeatRequest(timestamp: 1)),
             .open(OpenRequest(name: "a")), .prepare(PrepareRequest(sql: "a")), .exec(ExecRequest(statementID: 2)),
             .query(QueryRequest(statementID: 2)), .finalize(FinalizeRequest(statementID: 2)),
@@ -247,7 +245,7 @@ import Testing
             #expect(envelope.header.minimumCommitIndex == 7)
             #expect(envelope.header.exactlyOnceSession == 8)
             #expect(envelope.header.exactlyOnceSequence == 9)
-            #expect(try envelope.decodedBody() == request.anyBody)
+            #expect(try envelope.decodedBody() == request.body)
             #expect(envelope.header.kind == type(of: body.message).kind)
         }
     }

@@ -232,15 +232,13 @@ import Testing
         let statement = Request.Body.querySQL(QuerySQLRequest())
         var snapshotWithoutSession = Request(requestID: 1, readConsistency: .stale, body: statement)
         snapshotWithoutSession.holdsSnapshot = true
-        var waitInQuery = Request(requestID: 1, sessionID: 1, readConsistency: .stale, body: statement)
-        waitInQuery.awaitsChange = true
+        let waitWithoutSession = Request(requestID: 1, readConsistency: .stale, body: .awaitChange(.init()))
         let refused = [
-            snapshotWithoutSession, waitInQuery,
+            snapshotWithoutSession, waitWithoutSession,
             Request(requestID: 1, exactlyOnceSession: 1, body: statement),
             Request(requestID: 1, exactlyOnceSequence: 1, body: statement),
             Request(requestID: 1, exactlyOnceSession: 1, exactlyOnceSequence: 1, body: .leader(LeaderRequest())),
             Request(requestID: 1, readConsistency: ReadConsistency(rawValue: 9), body: statement),
-            Request(requestID: 1, body: .batch(BatchRequest())),
             Request(requestID: 1, body: nil),
             Request(requestID: 1, body: .interrupt(InterruptRequest())),
             Request(requestID: 1, body: .closeSession(CloseSessionRequest())),

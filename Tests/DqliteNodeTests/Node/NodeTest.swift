@@ -139,7 +139,7 @@ final class TestConnection {
 
     // MARK: dqlite encoding
 
-    func send(_ message: some AnyRequestMessage, revision: UInt8 = 0) async throws {
+    func send(_ message: some RequestMessage, revision: UInt8 = 0) async throws {
         var buffer = ByteBuffer()
         try buffer.writeDqliteRequest(message, revision: revision)
         try await self.send(buffer)
@@ -166,7 +166,7 @@ final class TestConnection {
     }
 
     func call<Message: ResponseMessage>(
-        _ request: some AnyRequestMessage, revision: UInt8 = 0, _: Message.Type = Message.self,
+        _ request: some RequestMessage, revision: UInt8 = 0, _: Message.Type = Message.self,
         responseRevision: UInt8 = 0
     ) async throws -> Message {
         try await self.send(request, revision: revision)

@@ -54,22 +54,4 @@ import Testing
             #expect(error?.description == "no response in time")
         }
     }
-
-    @Test func releasedNodeIsAskedInItsOwnWay() async throws {
-        let (count, copy) = (Watchers(0), CopyReport(serverID: 7))
-        let respond: @Sendable (any Channel) -> Void = { channel in
-            count.change { $0 += 1 }
-            let failure = FailureResponse(code: FailureCode.malformedRequest, message: "unrecognized request type")
-            var servers = ServersResponse()
-            servers.copies = [copy]
-            var bytes = ByteBuffer()
-            bytes.writeEnvelope(
-                Response(requestID: 1, anyBody: count.current == 1 ? .failure(failure) : .servers(servers)))
-            channel.writeAndFlush(bytes, promise: nil)
-        }
-        try await self.withServer(respond) { client in
-            let response = try await client.ask("seed", VerifyRequest(), timeout: .seconds(30))
-            #expect(response.copy == copy)
-        }
-    }
 }

@@ -25,19 +25,13 @@
         }
 
         /// Returns requests of a kind, each with the least sender that may send it, as `docs/security.md` says.
-        private static func samples(of kind: AnyRequestKind) -> [(any AnyRequestMessage, Sender)] {
-            func cluster(_ field: WritableKeyPath<ClusterRequest, Bool>) -> ClusterRequest {
-                var request = ClusterRequest(format: 1)
-                request[keyPath: field] = true
-                return request
-            }
+        private static func samples(of kind: RequestKind) -> [(any RequestMessage, Sender)] {
             let (select, insert) = ("SELECT a FROM t", "INSERT INTO t VALUES (1) RETURNING a")
             let piece = Upload(name: "shop", fileID: 1, cancels: true)
             return switch kind {
             case .cancel: [(CancelRequest(requestID: 99), .unlisted)]
             case .grant: [(GrantRequest(requestID: 99, bytes: 1), .unlisted)]
             case .closeSession: [(CloseSessionRequest(), .unlisted)]
-            case .batch: [(BatchRequest(), .unlisted)]
             case .leader: [(LeaderRequest(), .unlisted)]
             case .client: [(ClientRequest(), .unlisted)]
             case .heartbeat: [(HeartbeatRequest(), .unlisted)]
@@ -58,12 +52,7 @@
             case .dump: [(DumpRequest(name: "shop"), .reader), (DumpRequest(name: "file:secret"), .administrator)]
             case .deleteDatabase: [(DeleteDatabaseRequest(name: "shop"), .writer)]
             case .describe: [(DescribeRequest(), .neighbor)]
-            case .cluster:
-                [
-                    (ClusterRequest(format: 1), .neighbor), (cluster(\.listsDatabases), .neighbor),
-                    (cluster(\.reportsStatus), .neighbor), (cluster(\.raiseVersion), .administrator),
-                    (cluster(\.reportsCopy), .administrator), (UploadRequest(piece: piece).clusterRequest, .writer),
-                ]
+            case .cluster: [(ClusterRequest(format: 1), .neighbor)]
             case .status: [(StatusRequest(), .neighbor)]
             case .listDatabases: [(ListDatabasesRequest(), .neighbor)]
             case .verify: [(VerifyRequest(), .administrator)]
@@ -100,11 +89,11 @@
 
         /// Sends a request after those that it depends on. Returns `nil` if the encoding lacks it.
         private static func outcome(
-            of request: any AnyRequestMessage, isProtobuf: Bool, on connection: TestConnection
+            of request: any RequestMessage, isProtobuf: Bool, on connection: TestConnection
         ) async throws -> Outcome? {
-            let kind = type(of: request).anyKind
+            let kind = type(of: request).kind
             if !isProtobuf, kind.code == nil || (try? request.dqliteBytes()) == nil { return nil }
-            var requests: [any AnyRequestMessage] = [request]
+            var requests: [any RequestMessage] = [request]
             if kind.message.needsDatabase {
                 let prepared = ["SELECT a FROM t", "INSERT INTO t VALUES (1) RETURNING a"].map {
                     PrepareRequest(sql: $0)
@@ -119,9 +108,9 @@
                 var failure: FailureResponse?
                 if isProtobuf {
                     try? await connection.send(
-                        Request(requestID: UInt64(number + 1), sessionID: 1, anyBody: request.anyBody))
-                    if [.cancel, .grant].contains(type(of: request).anyKind) { continue }
-                    guard let body = try await connection.envelope()?.response.anyBody else { return .disconnected }
+                        Request(requestID: UInt64(number + 1), sessionID: 1, body: request.body))
+                    if [.cancel, .grant].contains(type(of: request).kind) { continue }
+                    guard let body = try await connection.envelope()?.response.body else { return .disconnected }
                     if case .failure(let response) = body { failure = response }
                 } else {
                     try? await connection.send(request)
@@ -148,7 +137,7 @@
                     }
                 try await node.connection(node.authority.issue("other-node", hosts: "a")) { owner in
                     try await owner.execute("CREATE TABLE t (a)")
-                    for kind in AnyRequestKind.allCases.filter({ $0 != .deleteDatabase }) + [.deleteDatabase] {
+                    for kind in RequestKind.allCases.filter({ $0 != .deleteDatabase }) + [.deleteDatabase] {
                         for (request, least) in Self.samples(of: kind) {
                             let expected: Outcome =
                                 sender < .unlisted ? .disconnected : sender < least ? .denied : .served

@@ -136,20 +136,11 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("CloseSessionRequest", Dqlite_CloseSessionRequest.self) {
         UnsafeMutableRawPointer(dqlite__close_session_request__unpack(nil, $0, $1))
     },
-    OracleMessage("BatchRequest", Dqlite_BatchRequest.self) {
-        UnsafeMutableRawPointer(dqlite__batch_request__unpack(nil, $0, $1))
-    },
     OracleMessage("Response", Dqlite_Response.self) {
         UnsafeMutableRawPointer(dqlite__response__unpack(nil, $0, $1))
     },
     OracleMessage("BlockedResponse", Dqlite_BlockedResponse.self) {
         UnsafeMutableRawPointer(dqlite__blocked_response__unpack(nil, $0, $1))
-    },
-    OracleMessage("BatchResult", Dqlite_BatchResult.self) {
-        UnsafeMutableRawPointer(dqlite__batch_result__unpack(nil, $0, $1))
-    },
-    OracleMessage("BatchResponse", Dqlite_BatchResponse.self) {
-        UnsafeMutableRawPointer(dqlite__batch_response__unpack(nil, $0, $1))
     },
     OracleMessage("LogEntry", Dqlite_LogEntry.self) {
         UnsafeMutableRawPointer(dqlite__log_entry__unpack(nil, $0, $1))

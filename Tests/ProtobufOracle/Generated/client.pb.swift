@@ -555,27 +555,6 @@ public nonisolated struct Dqlite_ClusterRequest: Sendable {
 
   public var format: UInt64 = 0
 
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var raiseVersion: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var reportsCopy: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var copyIndex: UInt64 = 0
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var readsPages: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var listsDatabases: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var reportsStatus: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var uploads: [Dqlite_Upload] = []
-
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -994,24 +973,6 @@ public nonisolated struct Dqlite_ServersResponse: Sendable {
   // methods supported on all messages.
 
   public var servers: [Dqlite_Server] = []
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var version: UInt64 = 0
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var copies: [Dqlite_CopyReport] = []
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var listsDatabases: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var databases: [String] = []
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var reports: [Dqlite_NodeReport] = []
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var acceptsUpload: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1549,12 +1510,6 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
   public var clusterNumber: UInt64 = 0
 
   public var heartbeatIntervalMs: UInt64 = 0
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var sharesConnections: Bool = false
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var servesLocalReads: Bool = false
 
   public var features: [Dqlite_Feature] = []
 
@@ -2634,7 +2589,7 @@ nonisolated extension Dqlite_DeleteDatabaseRequest: SwiftProtobuf.Message, Swift
 
 nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{3}raise_version\0\u{3}reports_copy\0\u{3}copy_index\0\u{3}reads_pages\0\u{3}lists_databases\0\u{3}reports_status\0\u{1}uploads\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{c}\u{2}\u{7}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2643,13 +2598,6 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.format) }()
-      case 2: try { try decoder.decodeSingularBoolField(value: &self.raiseVersion) }()
-      case 3: try { try decoder.decodeSingularBoolField(value: &self.reportsCopy) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.copyIndex) }()
-      case 5: try { try decoder.decodeSingularBoolField(value: &self.readsPages) }()
-      case 6: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
-      case 7: try { try decoder.decodeSingularBoolField(value: &self.reportsStatus) }()
-      case 8: try { try decoder.decodeRepeatedMessageField(value: &self.uploads) }()
       default: break
       }
     }
@@ -2659,39 +2607,11 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.format != 0 {
       try visitor.visitSingularUInt64Field(value: self.format, fieldNumber: 1)
     }
-    if self.raiseVersion != false {
-      try visitor.visitSingularBoolField(value: self.raiseVersion, fieldNumber: 2)
-    }
-    if self.reportsCopy != false {
-      try visitor.visitSingularBoolField(value: self.reportsCopy, fieldNumber: 3)
-    }
-    if self.copyIndex != 0 {
-      try visitor.visitSingularUInt64Field(value: self.copyIndex, fieldNumber: 4)
-    }
-    if self.readsPages != false {
-      try visitor.visitSingularBoolField(value: self.readsPages, fieldNumber: 5)
-    }
-    if self.listsDatabases != false {
-      try visitor.visitSingularBoolField(value: self.listsDatabases, fieldNumber: 6)
-    }
-    if self.reportsStatus != false {
-      try visitor.visitSingularBoolField(value: self.reportsStatus, fieldNumber: 7)
-    }
-    if !self.uploads.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.uploads, fieldNumber: 8)
-    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ClusterRequest, rhs: Dqlite_ClusterRequest) -> Bool {
     if lhs.format != rhs.format {return false}
-    if lhs.raiseVersion != rhs.raiseVersion {return false}
-    if lhs.reportsCopy != rhs.reportsCopy {return false}
-    if lhs.copyIndex != rhs.copyIndex {return false}
-    if lhs.readsPages != rhs.readsPages {return false}
-    if lhs.listsDatabases != rhs.listsDatabases {return false}
-    if lhs.reportsStatus != rhs.reportsStatus {return false}
-    if lhs.uploads != rhs.uploads {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3581,7 +3501,7 @@ nonisolated extension Dqlite_Server: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServersResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{1}version\0\u{1}copies\0\u{3}lists_databases\0\u{1}databases\0\u{1}reports\0\u{3}accepts_upload\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}servers\0\u{c}\u{2}\u{6}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3590,12 +3510,6 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.servers) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
-      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.copies) }()
-      case 4: try { try decoder.decodeSingularBoolField(value: &self.listsDatabases) }()
-      case 5: try { try decoder.decodeRepeatedStringField(value: &self.databases) }()
-      case 6: try { try decoder.decodeRepeatedMessageField(value: &self.reports) }()
-      case 7: try { try decoder.decodeSingularBoolField(value: &self.acceptsUpload) }()
       default: break
       }
     }
@@ -3605,35 +3519,11 @@ nonisolated extension Dqlite_ServersResponse: SwiftProtobuf.Message, SwiftProtob
     if !self.servers.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.servers, fieldNumber: 1)
     }
-    if self.version != 0 {
-      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
-    }
-    if !self.copies.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.copies, fieldNumber: 3)
-    }
-    if self.listsDatabases != false {
-      try visitor.visitSingularBoolField(value: self.listsDatabases, fieldNumber: 4)
-    }
-    if !self.databases.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.databases, fieldNumber: 5)
-    }
-    if !self.reports.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.reports, fieldNumber: 6)
-    }
-    if self.acceptsUpload != false {
-      try visitor.visitSingularBoolField(value: self.acceptsUpload, fieldNumber: 7)
-    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ServersResponse, rhs: Dqlite_ServersResponse) -> Bool {
     if lhs.servers != rhs.servers {return false}
-    if lhs.version != rhs.version {return false}
-    if lhs.copies != rhs.copies {return false}
-    if lhs.listsDatabases != rhs.listsDatabases {return false}
-    if lhs.databases != rhs.databases {return false}
-    if lhs.reports != rhs.reports {return false}
-    if lhs.acceptsUpload != rhs.acceptsUpload {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4706,7 +4596,7 @@ nonisolated extension Dqlite_DatabaseDigest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DatabaseResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0\u{3}shares_connections\0\u{3}serves_local_reads\0\u{1}features\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}exactly_once_session\0\u{3}cluster_number\0\u{3}heartbeat_interval_ms\0\u{2}\u{3}features\0\u{c}\u{5}\u{1}\u{c}\u{6}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4718,8 +4608,6 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.exactlyOnceSession) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.clusterNumber) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.heartbeatIntervalMs) }()
-      case 5: try { try decoder.decodeSingularBoolField(value: &self.sharesConnections) }()
-      case 6: try { try decoder.decodeSingularBoolField(value: &self.servesLocalReads) }()
       case 7: try { try decoder.decodeRepeatedEnumField(value: &self.features) }()
       default: break
       }
@@ -4739,12 +4627,6 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if self.heartbeatIntervalMs != 0 {
       try visitor.visitSingularUInt64Field(value: self.heartbeatIntervalMs, fieldNumber: 4)
     }
-    if self.sharesConnections != false {
-      try visitor.visitSingularBoolField(value: self.sharesConnections, fieldNumber: 5)
-    }
-    if self.servesLocalReads != false {
-      try visitor.visitSingularBoolField(value: self.servesLocalReads, fieldNumber: 6)
-    }
     if !self.features.isEmpty {
       try visitor.visitPackedEnumField(value: self.features, fieldNumber: 7)
     }
@@ -4756,8 +4638,6 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
     if lhs.exactlyOnceSession != rhs.exactlyOnceSession {return false}
     if lhs.clusterNumber != rhs.clusterNumber {return false}
     if lhs.heartbeatIntervalMs != rhs.heartbeatIntervalMs {return false}
-    if lhs.sharesConnections != rhs.sharesConnections {return false}
-    if lhs.servesLocalReads != rhs.servesLocalReads {return false}
     if lhs.features != rhs.features {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

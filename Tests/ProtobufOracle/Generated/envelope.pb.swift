@@ -122,17 +122,6 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._database = newValue}
   }
 
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var resolveAfter: UInt64 {
-    get {_storage._resolveAfter}
-    set {_uniqueStorage()._resolveAfter = newValue}
-  }
-
-  public var exactlyOnceAcknowledged: UInt64 {
-    get {_storage._exactlyOnceAcknowledged}
-    set {_uniqueStorage()._exactlyOnceAcknowledged = newValue}
-  }
-
   public var sendsHeartbeats: Bool {
     get {_storage._sendsHeartbeats}
     set {_uniqueStorage()._sendsHeartbeats = newValue}
@@ -151,12 +140,6 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
   public var holdsSnapshot: Bool {
     get {_storage._holdsSnapshot}
     set {_uniqueStorage()._holdsSnapshot = newValue}
-  }
-
-  /// NOTE: This field was marked as deprecated in the .proto file.
-  public var awaitsChange: Bool {
-    get {_storage._awaitsChange}
-    set {_uniqueStorage()._awaitsChange = newValue}
   }
 
   public var acceptsEarlyResponse: Bool {
@@ -206,14 +189,6 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
       return Dqlite_CloseSessionRequest()
     }
     set {_uniqueStorage()._body = .closeSession(newValue)}
-  }
-
-  public var batch: Dqlite_BatchRequest {
-    get {
-      if case .batch(let v)? = _storage._body {return v}
-      return Dqlite_BatchRequest()
-    }
-    set {_uniqueStorage()._body = .batch(newValue)}
   }
 
   public var leader: Dqlite_LeaderRequest {
@@ -518,7 +493,6 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case cancel(Dqlite_CancelRequest)
     case grant(Dqlite_GrantRequest)
     case closeSession(Dqlite_CloseSessionRequest)
-    case batch(Dqlite_BatchRequest)
     case leader(Dqlite_LeaderRequest)
     case client(Dqlite_ClientRequest)
     case heartbeat(Dqlite_HeartbeatRequest)
@@ -600,20 +574,6 @@ public nonisolated struct Dqlite_CloseSessionRequest: Sendable {
   public init() {}
 }
 
-public nonisolated struct Dqlite_BatchRequest: Sendable {
-  // SwiftProtobuf.Message conformance is added in an extension below. See the
-  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
-  // methods supported on all messages.
-
-  public var statements: [Dqlite_ExecSQLRequest] = []
-
-  public var atomic: Bool = false
-
-  public var unknownFields = SwiftProtobuf.UnknownStorage()
-
-  public init() {}
-}
-
 public nonisolated struct Dqlite_Response: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -650,14 +610,6 @@ public nonisolated struct Dqlite_Response: @unchecked Sendable {
       return Dqlite_BlockedResponse()
     }
     set {_uniqueStorage()._body = .blocked(newValue)}
-  }
-
-  public var batch: Dqlite_BatchResponse {
-    get {
-      if case .batch(let v)? = _storage._body {return v}
-      return Dqlite_BatchResponse()
-    }
-    set {_uniqueStorage()._body = .batch(newValue)}
   }
 
   public var failure: Dqlite_FailureResponse {
@@ -808,7 +760,6 @@ public nonisolated struct Dqlite_Response: @unchecked Sendable {
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
     case blocked(Dqlite_BlockedResponse)
-    case batch(Dqlite_BatchResponse)
     case failure(Dqlite_FailureResponse)
     case server(Dqlite_ServerResponse)
     case welcome(Dqlite_WelcomeResponse)
@@ -847,61 +798,6 @@ public nonisolated struct Dqlite_BlockedResponse: Sendable {
   public init() {}
 }
 
-public nonisolated struct Dqlite_BatchResult: Sendable {
-  // SwiftProtobuf.Message conformance is added in an extension below. See the
-  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
-  // methods supported on all messages.
-
-  public var outcome: Dqlite_BatchResult.OneOf_Outcome? = nil
-
-  public var result: Dqlite_ResultResponse {
-    get {
-      if case .result(let v)? = outcome {return v}
-      return Dqlite_ResultResponse()
-    }
-    set {outcome = .result(newValue)}
-  }
-
-  public var rows: Dqlite_RowsResponse {
-    get {
-      if case .rows(let v)? = outcome {return v}
-      return Dqlite_RowsResponse()
-    }
-    set {outcome = .rows(newValue)}
-  }
-
-  public var failure: Dqlite_FailureResponse {
-    get {
-      if case .failure(let v)? = outcome {return v}
-      return Dqlite_FailureResponse()
-    }
-    set {outcome = .failure(newValue)}
-  }
-
-  public var unknownFields = SwiftProtobuf.UnknownStorage()
-
-  public nonisolated enum OneOf_Outcome: Equatable, Sendable {
-    case result(Dqlite_ResultResponse)
-    case rows(Dqlite_RowsResponse)
-    case failure(Dqlite_FailureResponse)
-
-  }
-
-  public init() {}
-}
-
-public nonisolated struct Dqlite_BatchResponse: Sendable {
-  // SwiftProtobuf.Message conformance is added in an extension below. See the
-  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
-  // methods supported on all messages.
-
-  public var results: [Dqlite_BatchResult] = []
-
-  public var unknownFields = SwiftProtobuf.UnknownStorage()
-
-  public init() {}
-}
-
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "dqlite"
@@ -912,7 +808,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{1}batch\0\u{3}in_transaction\0\u{2}\u{4}database\0\u{3}resolve_after\0\u{1}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}m\u{3}exactly_once_acknowledged\0\u{4}\u{18}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{4}l\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{3}awaits_change\0\u{3}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{c}U\u{4}\u{17}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{4}\u{2}in_transaction\0\u{2}\u{4}database\0\u{2}\u{2}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}E\u{4}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{4}l\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{4}\u{2}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{c}\u{d}\u{1}\u{c}\u{13}\u{1}\u{c}T\u{4}\u{18}\u{c}l\u{f}\u{1}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -926,13 +822,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _exactlyOnceSequence: UInt64 = 0
     var _inTransaction: Bool = false
     var _database: String = String()
-    var _resolveAfter: UInt64 = 0
-    var _exactlyOnceAcknowledged: UInt64 = 0
     var _sendsHeartbeats: Bool = false
     var _wantsDeclaredTypes: Bool = false
     var _wantsCommitIndex: Bool = false
     var _holdsSnapshot: Bool = false
-    var _awaitsChange: Bool = false
     var _acceptsEarlyResponse: Bool = false
     var _wantsEnd: Bool = false
     var _wantsDigest: Bool = false
@@ -959,13 +852,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _exactlyOnceSequence = source._exactlyOnceSequence
       _inTransaction = source._inTransaction
       _database = source._database
-      _resolveAfter = source._resolveAfter
-      _exactlyOnceAcknowledged = source._exactlyOnceAcknowledged
       _sendsHeartbeats = source._sendsHeartbeats
       _wantsDeclaredTypes = source._wantsDeclaredTypes
       _wantsCommitIndex = source._wantsCommitIndex
       _holdsSnapshot = source._holdsSnapshot
-      _awaitsChange = source._awaitsChange
       _acceptsEarlyResponse = source._acceptsEarlyResponse
       _wantsEnd = source._wantsEnd
       _wantsDigest = source._wantsDigest
@@ -1037,22 +927,8 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .closeSession(v)
           }
         }()
-        case 13: try {
-          var v: Dqlite_BatchRequest?
-          var hadOneofValue = false
-          if let current = _storage._body {
-            hadOneofValue = true
-            if case .batch(let m) = current {v = m}
-          }
-          try decoder.decodeSingularMessageField(value: &v)
-          if let v = v {
-            if hadOneofValue {try decoder.handleConflictingOneOf()}
-            _storage._body = .batch(v)
-          }
-        }()
         case 14: try { try decoder.decodeSingularBoolField(value: &_storage._inTransaction) }()
         case 18: try { try decoder.decodeSingularStringField(value: &_storage._database) }()
-        case 19: try { try decoder.decodeSingularUInt64Field(value: &_storage._resolveAfter) }()
         case 20: try {
           var v: Dqlite_LeaderRequest?
           var hadOneofValue = false
@@ -1313,7 +1189,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .weight(v)
           }
         }()
-        case 276: try { try decoder.decodeSingularUInt64Field(value: &_storage._exactlyOnceAcknowledged) }()
         case 300: try {
           var v: Dqlite_DeleteDatabaseRequest?
           var hadOneofValue = false
@@ -1539,7 +1414,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
         case 1003: try { try decoder.decodeSingularBoolField(value: &_storage._holdsSnapshot) }()
-        case 1004: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsChange) }()
         case 1005: try { try decoder.decodeSingularBoolField(value: &_storage._acceptsEarlyResponse) }()
         case 1006: try { try decoder.decodeSingularBoolField(value: &_storage._wantsEnd) }()
         case 1007: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDigest) }()
@@ -1596,10 +1470,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .closeSession(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
       }()
-      case .batch?: try {
-        guard case .batch(let v)? = _storage._body else { preconditionFailure() }
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
-      }()
       default: break
       }
       if _storage._inTransaction != false {
@@ -1607,9 +1477,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       }
       if !_storage._database.isEmpty {
         try visitor.visitSingularStringField(value: _storage._database, fieldNumber: 18)
-      }
-      if _storage._resolveAfter != 0 {
-        try visitor.visitSingularUInt64Field(value: _storage._resolveAfter, fieldNumber: 19)
       }
       switch _storage._body {
       case .leader?: try {
@@ -1692,12 +1559,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         guard case .weight(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 39)
       }()
-      default: break
-      }
-      if _storage._exactlyOnceAcknowledged != 0 {
-        try visitor.visitSingularUInt64Field(value: _storage._exactlyOnceAcknowledged, fieldNumber: 276)
-      }
-      switch _storage._body {
       case .deleteDatabase?: try {
         guard case .deleteDatabase(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 300)
@@ -1780,9 +1641,6 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._holdsSnapshot != false {
         try visitor.visitSingularBoolField(value: _storage._holdsSnapshot, fieldNumber: 1003)
       }
-      if _storage._awaitsChange != false {
-        try visitor.visitSingularBoolField(value: _storage._awaitsChange, fieldNumber: 1004)
-      }
       if _storage._acceptsEarlyResponse != false {
         try visitor.visitSingularBoolField(value: _storage._acceptsEarlyResponse, fieldNumber: 1005)
       }
@@ -1815,13 +1673,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._exactlyOnceSequence != rhs_storage._exactlyOnceSequence {return false}
         if _storage._inTransaction != rhs_storage._inTransaction {return false}
         if _storage._database != rhs_storage._database {return false}
-        if _storage._resolveAfter != rhs_storage._resolveAfter {return false}
-        if _storage._exactlyOnceAcknowledged != rhs_storage._exactlyOnceAcknowledged {return false}
         if _storage._sendsHeartbeats != rhs_storage._sendsHeartbeats {return false}
         if _storage._wantsDeclaredTypes != rhs_storage._wantsDeclaredTypes {return false}
         if _storage._wantsCommitIndex != rhs_storage._wantsCommitIndex {return false}
         if _storage._holdsSnapshot != rhs_storage._holdsSnapshot {return false}
-        if _storage._awaitsChange != rhs_storage._awaitsChange {return false}
         if _storage._acceptsEarlyResponse != rhs_storage._acceptsEarlyResponse {return false}
         if _storage._wantsEnd != rhs_storage._wantsEnd {return false}
         if _storage._wantsDigest != rhs_storage._wantsDigest {return false}
@@ -1920,44 +1775,9 @@ nonisolated extension Dqlite_CloseSessionRequest: SwiftProtobuf.Message, SwiftPr
   }
 }
 
-nonisolated extension Dqlite_BatchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  public static let protoMessageName: String = _protobuf_package + ".BatchRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}statements\0\u{1}atomic\0")
-
-  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.statements) }()
-      case 2: try { try decoder.decodeSingularBoolField(value: &self.atomic) }()
-      default: break
-      }
-    }
-  }
-
-  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.statements.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.statements, fieldNumber: 1)
-    }
-    if self.atomic != false {
-      try visitor.visitSingularBoolField(value: self.atomic, fieldNumber: 2)
-    }
-    try unknownFields.traverse(visitor: &visitor)
-  }
-
-  public static func ==(lhs: Dqlite_BatchRequest, rhs: Dqlite_BatchRequest) -> Bool {
-    if lhs.statements != rhs.statements {return false}
-    if lhs.atomic != rhs.atomic {return false}
-    if lhs.unknownFields != rhs.unknownFields {return false}
-    return true
-  }
-}
-
 nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{1}batch\0\u{2}\u{9}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{3}list_costs\0\u{1}turn\0\u{c}T\u{4}\u{18}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}commit_index\0\u{1}more\0\u{3}applied_index\0\u{2}\u{6}blocked\0\u{2}\u{a}failure\0\u{1}server\0\u{1}welcome\0\u{1}servers\0\u{1}database\0\u{1}statement\0\u{1}result\0\u{1}rows\0\u{1}empty\0\u{1}files\0\u{1}metadata\0\u{2}N\u{4}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{3}list_sessions\0\u{3}list_costs\0\u{1}turn\0\u{c}\u{b}\u{1}\u{c}T\u{4}\u{18}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -2013,19 +1833,6 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
           if let v = v {
             if hadOneofValue {try decoder.handleConflictingOneOf()}
             _storage._body = .blocked(v)
-          }
-        }()
-        case 11: try {
-          var v: Dqlite_BatchResponse?
-          var hadOneofValue = false
-          if let current = _storage._body {
-            hadOneofValue = true
-            if case .batch(let m) = current {v = m}
-          }
-          try decoder.decodeSingularMessageField(value: &v)
-          if let v = v {
-            if hadOneofValue {try decoder.handleConflictingOneOf()}
-            _storage._body = .batch(v)
           }
         }()
         case 20: try {
@@ -2291,10 +2098,6 @@ nonisolated extension Dqlite_Response: SwiftProtobuf.Message, SwiftProtobuf._Mes
         guard case .blocked(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
       }()
-      case .batch?: try {
-        guard case .batch(let v)? = _storage._body else { preconditionFailure() }
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
-      }()
       case .failure?: try {
         guard case .failure(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
@@ -2417,120 +2220,6 @@ nonisolated extension Dqlite_BlockedResponse: SwiftProtobuf.Message, SwiftProtob
 
   public static func ==(lhs: Dqlite_BlockedResponse, rhs: Dqlite_BlockedResponse) -> Bool {
     if lhs.bytesNeeded != rhs.bytesNeeded {return false}
-    if lhs.unknownFields != rhs.unknownFields {return false}
-    return true
-  }
-}
-
-nonisolated extension Dqlite_BatchResult: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  public static let protoMessageName: String = _protobuf_package + ".BatchResult"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}result\0\u{1}rows\0\u{1}failure\0")
-
-  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try {
-        var v: Dqlite_ResultResponse?
-        var hadOneofValue = false
-        if let current = self.outcome {
-          hadOneofValue = true
-          if case .result(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.outcome = .result(v)
-        }
-      }()
-      case 2: try {
-        var v: Dqlite_RowsResponse?
-        var hadOneofValue = false
-        if let current = self.outcome {
-          hadOneofValue = true
-          if case .rows(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.outcome = .rows(v)
-        }
-      }()
-      case 3: try {
-        var v: Dqlite_FailureResponse?
-        var hadOneofValue = false
-        if let current = self.outcome {
-          hadOneofValue = true
-          if case .failure(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.outcome = .failure(v)
-        }
-      }()
-      default: break
-      }
-    }
-  }
-
-  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    switch self.outcome {
-    case .result?: try {
-      guard case .result(let v)? = self.outcome else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
-    }()
-    case .rows?: try {
-      guard case .rows(let v)? = self.outcome else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-    }()
-    case .failure?: try {
-      guard case .failure(let v)? = self.outcome else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
-    }()
-    case nil: break
-    }
-    try unknownFields.traverse(visitor: &visitor)
-  }
-
-  public static func ==(lhs: Dqlite_BatchResult, rhs: Dqlite_BatchResult) -> Bool {
-    if lhs.outcome != rhs.outcome {return false}
-    if lhs.unknownFields != rhs.unknownFields {return false}
-    return true
-  }
-}
-
-nonisolated extension Dqlite_BatchResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  public static let protoMessageName: String = _protobuf_package + ".BatchResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}results\0")
-
-  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.results) }()
-      default: break
-      }
-    }
-  }
-
-  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.results.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.results, fieldNumber: 1)
-    }
-    try unknownFields.traverse(visitor: &visitor)
-  }
-
-  public static func ==(lhs: Dqlite_BatchResponse, rhs: Dqlite_BatchResponse) -> Bool {
-    if lhs.results != rhs.results {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -247,8 +247,8 @@ struct  Dqlite__OpenRequest
   ProtobufCMessage base;
   /*
    * A plain file name, or `file:NAME?key=value&…` with SQLite URI parameters. Nodes accept `mode=ro`, `mode=rw`,
-   * `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`, which
-   * older nodes reject, statements fail with Failure 1002 while the database is missing, empty, or deleted.
+   * `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`,
+   * statements fail with Failure 1002 while the database is missing, empty, or deleted.
    */
   char *name;
   /*
@@ -757,8 +757,6 @@ struct  Dqlite__DeleteDatabaseRequest
 
 /*
  * Asks for the servers of the cluster.
- * The other fields than `format` select operations that now have their own requests. They are deprecated, and only for
- * nodes that reject those as unknown. A request may select one operation, and needs the right of that operation.
  */
 struct  Dqlite__ClusterRequest
 {
@@ -768,39 +766,10 @@ struct  Dqlite__ClusterRequest
    * protobuf encoding, the response always contains the roles.
    */
   uint64_t format;
-  /*
-   * Stands for RaiseVersionRequest.
-   */
-  protobuf_c_boolean raise_version; /* deprecated */
-  /*
-   * Stands for VerifyRequest.
-   */
-  protobuf_c_boolean reports_copy; /* deprecated */
-  /*
-   * With `reports_copy`: the `index` of VerifyRequest.
-   */
-  uint64_t copy_index; /* deprecated */
-  /*
-   * With `reports_copy`: `reads_pages` of VerifyRequest.
-   */
-  protobuf_c_boolean reads_pages; /* deprecated */
-  /*
-   * Stands for ListDatabasesRequest.
-   */
-  protobuf_c_boolean lists_databases; /* deprecated */
-  /*
-   * Stands for StatusRequest.
-   */
-  protobuf_c_boolean reports_status; /* deprecated */
-  /*
-   * One piece stands for UploadRequest.
-   */
-  size_t n_uploads; /* deprecated */
-  Dqlite__Upload **uploads; /* deprecated */
 };
 #define DQLITE__CLUSTER_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__cluster_request__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL }
+    , 0 }
 
 
 /*
@@ -975,7 +944,7 @@ struct  Dqlite__AwaitChangeRequest
   ProtobufCMessage base;
   /*
    * All queries of the snapshot, or none. With them, the node runs them again after such a commit, and continues to
-   * wait if their digests are the same. Older nodes ignore this field.
+   * wait if their digests are the same.
    */
   size_t n_reads;
   Dqlite__CheckedRead **reads;
@@ -1104,8 +1073,8 @@ struct  Dqlite__FailureResponse
    */
   Dqlite__WriteOutcome outcome;
   /*
-   * For Failure 10250, the address of the leader, if the node knows that another node is the leader. Older nodes never
-   * set this field. If it is empty, send a LeaderRequest.
+   * For Failure 10250, the address of the leader, if the node knows that another node is the leader.
+   * If it is empty, send a LeaderRequest.
    */
   char *leader_address;
   /*
@@ -1122,12 +1091,12 @@ struct  Dqlite__FailureResponse
   uint64_t failed_statement;
   /*
    * Whether the node has worded the message itself, so that it contains no values and no SQL, only names. The messages
-   * of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this field.
+   * of SQLite, of triggers, and of an application's functions can quote both.
    */
   protobuf_c_boolean is_safe_to_log;
   /*
    * Whether the database needs a function, a collation, or a module that this node cannot use yet. The statement can
-   * succeed under another leader, or after a REINDEX. Older nodes never set this field.
+   * succeed under another leader, or after a REINDEX.
    */
   protobuf_c_boolean awaits_definition;
   /*
@@ -1320,37 +1289,10 @@ struct  Dqlite__ServersResponse
    */
   size_t n_servers;
   Dqlite__Server **servers;
-  /*
-   * Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
-   */
-  uint64_t version; /* deprecated */
-  /*
-   * Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
-   */
-  size_t n_copies; /* deprecated */
-  Dqlite__CopyReport **copies; /* deprecated */
-  /*
-   * Deprecated. For `lists_databases`: whether the node is new enough for it.
-   */
-  protobuf_c_boolean lists_databases; /* deprecated */
-  /*
-   * Deprecated. For `lists_databases`: the names.
-   */
-  size_t n_databases; /* deprecated */
-  char **databases; /* deprecated */
-  /*
-   * Deprecated. For `reports_status`: one report, or none if the node is too old for it.
-   */
-  size_t n_reports; /* deprecated */
-  Dqlite__NodeReport **reports; /* deprecated */
-  /*
-   * Deprecated. For `uploads`: whether the node is new enough for it.
-   */
-  protobuf_c_boolean accepts_upload; /* deprecated */
 };
 #define DQLITE__SERVERS_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__servers_response__descriptor) \
-    , 0,NULL, 0, 0,NULL, 0, 0,NULL, 0,NULL, 0 }
+    , 0,NULL }
 
 
 /*
@@ -1596,7 +1538,7 @@ struct  Dqlite__SessionReport
    */
   uint64_t lock_age_ms;
   /*
-   * Milliseconds since the open transaction began, at least 1. Zero without one, or if the node is too old to send it.
+   * Milliseconds since the open transaction began, at least 1. Zero without one.
    */
   uint64_t transaction_age_ms;
 };
@@ -1837,7 +1779,7 @@ struct  Dqlite__ContinuousBackupReport
    */
   uint64_t oldest_ms;
   /*
-   * The node's own retention period in milliseconds. Followers set it too. Zero if the node is too old to send it.
+   * The node's own retention period in milliseconds. Followers set it too.
    */
   uint64_t retention_ms;
 };
@@ -1922,7 +1864,7 @@ struct  Dqlite__DatabaseReport
    */
   uint64_t file_size;
   /*
-   * Size of all its pages in bytes, with the newest changes. Zero if the node is too old to report it.
+   * Size of all its pages in bytes, with the newest changes.
    */
   uint64_t size;
   /*
@@ -2017,14 +1959,6 @@ struct  Dqlite__DatabaseResponse
    */
   uint64_t heartbeat_interval_ms;
   /*
-   * Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
-   */
-  protobuf_c_boolean shares_connections; /* deprecated */
-  /*
-   * Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
-   */
-  protobuf_c_boolean serves_local_reads; /* deprecated */
-  /*
    * The features of the node.
    */
   size_t n_features;
@@ -2032,7 +1966,7 @@ struct  Dqlite__DatabaseResponse
 };
 #define DQLITE__DATABASE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__database_response__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0,NULL }
+    , 0, 0, 0, 0, 0,NULL }
 
 
 typedef enum {

@@ -20,11 +20,8 @@ typedef struct Dqlite__Request Dqlite__Request;
 typedef struct Dqlite__CancelRequest Dqlite__CancelRequest;
 typedef struct Dqlite__GrantRequest Dqlite__GrantRequest;
 typedef struct Dqlite__CloseSessionRequest Dqlite__CloseSessionRequest;
-typedef struct Dqlite__BatchRequest Dqlite__BatchRequest;
 typedef struct Dqlite__Response Dqlite__Response;
 typedef struct Dqlite__BlockedResponse Dqlite__BlockedResponse;
-typedef struct Dqlite__BatchResult Dqlite__BatchResult;
-typedef struct Dqlite__BatchResponse Dqlite__BatchResponse;
 
 
 /* --- enums --- */
@@ -61,7 +58,6 @@ typedef enum {
   DQLITE__REQUEST__BODY_CANCEL = 10,
   DQLITE__REQUEST__BODY_GRANT = 11,
   DQLITE__REQUEST__BODY_CLOSE_SESSION = 12,
-  DQLITE__REQUEST__BODY_BATCH = 13,
   DQLITE__REQUEST__BODY_LEADER = 20,
   DQLITE__REQUEST__BODY_CLIENT = 21,
   DQLITE__REQUEST__BODY_HEARTBEAT = 22,
@@ -163,15 +159,6 @@ struct  Dqlite__Request
    */
   char *database;
   /*
-   * Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this `after`
-   * and the exactly-once numbers of the envelope.
-   */
-  uint64_t resolve_after; /* deprecated */
-  /*
-   * Ignored.
-   */
-  uint64_t exactly_once_acknowledged;
-  /*
    * The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
    * the write lock, the node closes the connection.
    */
@@ -190,21 +177,17 @@ struct  Dqlite__Request
    */
   protobuf_c_boolean holds_snapshot;
   /*
-   * Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
-   */
-  protobuf_c_boolean awaits_change; /* deprecated */
-  /*
    * While the session's transaction holds the write lock, the response may show earlier transactions that are not
    * committed yet. Act on it only after a later request of the session without this field, such as COMMIT or ROLLBACK,
    * has succeeded or failed with Failure 1.
    */
   protobuf_c_boolean accepts_early_response;
   /*
-   * Asks for the field `end` in the last response to a statement. Older nodes ignore this.
+   * Asks for the field `end` in the last response to a statement.
    */
   protobuf_c_boolean wants_end;
   /*
-   * Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
+   * Asks for `digest` in the result of a query with `holds_snapshot`.
    */
   protobuf_c_boolean wants_digest;
   /*
@@ -225,10 +208,6 @@ struct  Dqlite__Request
      * Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
      */
     Dqlite__CloseSessionRequest *close_session;
-    /*
-     * Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
-     */
-    Dqlite__BatchRequest *batch;
     Dqlite__LeaderRequest *leader;
     Dqlite__ClientRequest *client;
     Dqlite__HeartbeatRequest *heartbeat;
@@ -270,7 +249,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*
@@ -322,31 +301,9 @@ struct  Dqlite__CloseSessionRequest
      }
 
 
-/*
- * Reserved: several statements in one request.
- */
-struct  Dqlite__BatchRequest
-{
-  ProtobufCMessage base;
-  /*
-   * The statements, which run in order.
-   */
-  size_t n_statements;
-  Dqlite__ExecSQLRequest **statements;
-  /*
-   * Whether all statements run in one transaction.
-   */
-  protobuf_c_boolean atomic;
-};
-#define DQLITE__BATCH_REQUEST__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&dqlite__batch_request__descriptor) \
-    , 0,NULL, 0 }
-
-
 typedef enum {
   DQLITE__RESPONSE__BODY__NOT_SET = 0,
   DQLITE__RESPONSE__BODY_BLOCKED = 10,
-  DQLITE__RESPONSE__BODY_BATCH = 11,
   DQLITE__RESPONSE__BODY_FAILURE = 20,
   DQLITE__RESPONSE__BODY_SERVER = 21,
   DQLITE__RESPONSE__BODY_WELCOME = 22,
@@ -401,10 +358,6 @@ struct  Dqlite__Response
      * The next part of a result needs a GrantRequest. This is never the last response.
      */
     Dqlite__BlockedResponse *blocked;
-    /*
-     * Reserved: the response to BatchRequest.
-     */
-    Dqlite__BatchResponse *batch;
     Dqlite__FailureResponse *failure;
     Dqlite__ServerResponse *server;
     Dqlite__WelcomeResponse *welcome;
@@ -445,59 +398,6 @@ struct  Dqlite__BlockedResponse
 #define DQLITE__BLOCKED_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__blocked_response__descriptor) \
     , 0 }
-
-
-typedef enum {
-  DQLITE__BATCH_RESULT__OUTCOME__NOT_SET = 0,
-  DQLITE__BATCH_RESULT__OUTCOME_RESULT = 1,
-  DQLITE__BATCH_RESULT__OUTCOME_ROWS = 2,
-  DQLITE__BATCH_RESULT__OUTCOME_FAILURE = 3
-    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__BATCH_RESULT__OUTCOME__CASE)
-} Dqlite__BatchResult__OutcomeCase;
-
-/*
- * Reserved: the outcome of one statement of a batch. If no field is set, the statement did not run.
- */
-struct  Dqlite__BatchResult
-{
-  ProtobufCMessage base;
-  Dqlite__BatchResult__OutcomeCase outcome_case;
-  union {
-    /*
-     * The statement succeeded and returned no rows.
-     */
-    Dqlite__ResultResponse *result;
-    /*
-     * The rows of the statement. If `more` is set, the next result of the batch is another part of these rows.
-     */
-    Dqlite__RowsResponse *rows;
-    /*
-     * The statement failed.
-     */
-    Dqlite__FailureResponse *failure;
-  };
-};
-#define DQLITE__BATCH_RESULT__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&dqlite__batch_result__descriptor) \
-    , DQLITE__BATCH_RESULT__OUTCOME__NOT_SET, {0} }
-
-
-/*
- * Reserved: the results of a batch, in one response or in several. All responses except the last set `more` in the
- * envelope.
- */
-struct  Dqlite__BatchResponse
-{
-  ProtobufCMessage base;
-  /*
-   * The results, in the order of the statements.
-   */
-  size_t n_results;
-  Dqlite__BatchResult **results;
-};
-#define DQLITE__BATCH_RESPONSE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&dqlite__batch_response__descriptor) \
-    , 0,NULL }
 
 
 /* Dqlite__Request methods */
@@ -576,25 +476,6 @@ Dqlite__CloseSessionRequest *
 void   dqlite__close_session_request__free_unpacked
                      (Dqlite__CloseSessionRequest *message,
                       ProtobufCAllocator *allocator);
-/* Dqlite__BatchRequest methods */
-void   dqlite__batch_request__init
-                     (Dqlite__BatchRequest         *message);
-size_t dqlite__batch_request__get_packed_size
-                     (const Dqlite__BatchRequest   *message);
-size_t dqlite__batch_request__pack
-                     (const Dqlite__BatchRequest   *message,
-                      uint8_t             *out);
-size_t dqlite__batch_request__pack_to_buffer
-                     (const Dqlite__BatchRequest   *message,
-                      ProtobufCBuffer     *buffer);
-Dqlite__BatchRequest *
-       dqlite__batch_request__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data);
-void   dqlite__batch_request__free_unpacked
-                     (Dqlite__BatchRequest *message,
-                      ProtobufCAllocator *allocator);
 /* Dqlite__Response methods */
 void   dqlite__response__init
                      (Dqlite__Response         *message);
@@ -633,44 +514,6 @@ Dqlite__BlockedResponse *
 void   dqlite__blocked_response__free_unpacked
                      (Dqlite__BlockedResponse *message,
                       ProtobufCAllocator *allocator);
-/* Dqlite__BatchResult methods */
-void   dqlite__batch_result__init
-                     (Dqlite__BatchResult         *message);
-size_t dqlite__batch_result__get_packed_size
-                     (const Dqlite__BatchResult   *message);
-size_t dqlite__batch_result__pack
-                     (const Dqlite__BatchResult   *message,
-                      uint8_t             *out);
-size_t dqlite__batch_result__pack_to_buffer
-                     (const Dqlite__BatchResult   *message,
-                      ProtobufCBuffer     *buffer);
-Dqlite__BatchResult *
-       dqlite__batch_result__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data);
-void   dqlite__batch_result__free_unpacked
-                     (Dqlite__BatchResult *message,
-                      ProtobufCAllocator *allocator);
-/* Dqlite__BatchResponse methods */
-void   dqlite__batch_response__init
-                     (Dqlite__BatchResponse         *message);
-size_t dqlite__batch_response__get_packed_size
-                     (const Dqlite__BatchResponse   *message);
-size_t dqlite__batch_response__pack
-                     (const Dqlite__BatchResponse   *message,
-                      uint8_t             *out);
-size_t dqlite__batch_response__pack_to_buffer
-                     (const Dqlite__BatchResponse   *message,
-                      ProtobufCBuffer     *buffer);
-Dqlite__BatchResponse *
-       dqlite__batch_response__unpack
-                     (ProtobufCAllocator  *allocator,
-                      size_t               len,
-                      const uint8_t       *data);
-void   dqlite__batch_response__free_unpacked
-                     (Dqlite__BatchResponse *message,
-                      ProtobufCAllocator *allocator);
 /* --- per-message closures --- */
 
 typedef void (*Dqlite__Request_Closure)
@@ -685,20 +528,11 @@ typedef void (*Dqlite__GrantRequest_Closure)
 typedef void (*Dqlite__CloseSessionRequest_Closure)
                  (const Dqlite__CloseSessionRequest *message,
                   void *closure_data);
-typedef void (*Dqlite__BatchRequest_Closure)
-                 (const Dqlite__BatchRequest *message,
-                  void *closure_data);
 typedef void (*Dqlite__Response_Closure)
                  (const Dqlite__Response *message,
                   void *closure_data);
 typedef void (*Dqlite__BlockedResponse_Closure)
                  (const Dqlite__BlockedResponse *message,
-                  void *closure_data);
-typedef void (*Dqlite__BatchResult_Closure)
-                 (const Dqlite__BatchResult *message,
-                  void *closure_data);
-typedef void (*Dqlite__BatchResponse_Closure)
-                 (const Dqlite__BatchResponse *message,
                   void *closure_data);
 
 /* --- services --- */
@@ -711,11 +545,8 @@ extern const ProtobufCMessageDescriptor dqlite__request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__cancel_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__grant_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__close_session_request__descriptor;
-extern const ProtobufCMessageDescriptor dqlite__batch_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__blocked_response__descriptor;
-extern const ProtobufCMessageDescriptor dqlite__batch_result__descriptor;
-extern const ProtobufCMessageDescriptor dqlite__batch_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 

@@ -604,7 +604,7 @@ struct  Dqlite__SnapshotProgress
   uint64_t size;
   /*
    * In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its own
-   * copy of that database. Otherwise, the sender cancels the transfer, because nodes up to 0.4.0 do not check.
+   * copy of that database. Otherwise, the sender cancels the transfer.
    */
   protobuf_c_boolean accepts_loss;
 };

@@ -32,9 +32,9 @@ extension EngineError {
     }
     static var noDatabase: EngineError { .rejected(FailureCode.notFound, "no database opened") }
     static var databaseIsOpen: EngineError { .busy("a database for this connection is already open") }
-    static var unknownRequest: EngineError { .malformed(FailureResponse.unknownRequestMessage) }
+    static var unknownRequest: EngineError { .malformed("unrecognized request type") }
     /// The code and the message are the same as in dqlite, because clients use them to recognize the error.
-    static func unknownRevision(of request: AnyRequestKind) -> EngineError {
+    static func unknownRevision(of request: RequestKind) -> EngineError {
         let code = request.message.highestRevision == 0 ? FailureCode.malformedRequest : FailureCode.error
         return .rejected(code, FailureResponse.unknownRevision)
     }
@@ -49,7 +49,7 @@ extension EngineError {
     }
 
     /// The error as a response to a client.
-    package var response: Response.AnyBody {
+    package var response: Response.Body {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
         failure.awaitedWriteLock = self.awaitedWriteLock
         failure.failedStatement = UInt64(self.failedStatement)
@@ -63,9 +63,9 @@ extension EngineError {
     }
 }
 
-extension Result where Success == Response.AnyBody, Failure == EngineError {
+extension Result where Success == Response.Body, Failure == EngineError {
     /// The response to a client.
-    var response: Response.AnyBody {
+    var response: Response.Body {
         switch self {
         case .success(let response): response
         case .failure(let error): error.response

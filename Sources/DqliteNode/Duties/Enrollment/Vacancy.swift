@@ -55,13 +55,7 @@ extension Founders {
     func makeRoom(for member: Membership, at leader: String) async throws -> Configuration.Role? {
         guard let count = self.discovery?.count else { return nil }
         let listed: [String] = await self.refreshed().list.map(\.address)
-        let report: NodeReport
-        do {
-            report = try await member.peers.ask(leader, StatusRequest()).report
-        } catch PeerClientError.unknownRequest {
-            // A leader of 0.2.0 cannot say which members are silent.
-            return nil
-        }
+        let report: NodeReport = try await member.peers.ask(leader, StatusRequest()).report
         // A member can also run at an address that DNS does not name.
         let responses: [String: PeerHello] = await member.introduce(toAll: listed + report.members.map(\.address))
         let related = responses.values.filter { $0.cluster?.number ?? report.clusterNumber == report.clusterNumber }

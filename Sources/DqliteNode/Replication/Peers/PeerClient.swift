@@ -5,8 +5,7 @@ import DqliteTransport
 import NIOCore
 import NIOPosix
 
-/// Sends the requests of a client to other nodes, each on a new connection. It uses the protobuf encoding, in which
-/// every release responds to them.
+/// Sends the requests of a client to other nodes, each on a new connection. It uses the protobuf encoding.
 struct PeerClient: Sendable {
     /// Opens a connection that begins with a ``Greeting``.
     let dialPeer: DqliteNodeConfiguration.Dial
@@ -40,22 +39,16 @@ struct PeerClient: Sendable {
     ///
     /// - Throws: ``PeerClientError``, or the error of the connection.
     @discardableResult
-    func ask<Message: AnyRequestWithResponse>(
+    func ask<Message: RequestWithResponse>(
         _ address: String, _ request: Message, timeout: TimeAmount = .seconds(2)
     ) async throws -> Message.Response {
-        var message: (any AnyResponseMessage)?
-        do {
-            message = try await self.send(request.anyBody, to: address, timeout: timeout)?.message
-        } catch PeerClientError.unknownRequest {
-            guard let former = request as? any FormerClusterRequest else { throw PeerClientError.unknownRequest }
-            message = former.response(in: try await self.ask(address, former.clusterRequest, timeout: timeout))
-        }
+        let message: (any ResponseMessage)? = try await self.send(request.body, to: address, timeout: timeout)?.message
         guard let response = message as? Message.Response else { throw PeerClientError.unexpected }
         return response
     }
 
     /// Returns the responses of the nodes at these addresses, which are asked at the same time.
-    func askAll<Message: AnyRequestWithResponse>(
+    func askAll<Message: RequestWithResponse>(
         _ addresses: [String], _ request: Message, timeout: TimeAmount = .seconds(2)
     ) async -> [String: Result<Message.Response, any Error>] {
         // Swift 6.3.1 crashes in optimized builds if these tasks return tuples with their results.
@@ -83,7 +76,7 @@ struct PeerClient: Sendable {
     /// Asks the nodes at these addresses for the leader, one after the other, and returns the leader's response.
     ///
     /// - Parameter check: Throws an error to skip the leader at an address.
-    func askLeader<Message: AnyRequestWithResponse>(
+    func askLeader<Message: RequestWithResponse>(
         knownTo addresses: [String], _ request: Message, check: (String) async throws -> Void = { _ in }
     ) async throws -> (response: Message.Response, leader: String) {
         var failure = PeerClientError.noLeader
@@ -104,8 +97,8 @@ struct PeerClient: Sendable {
         throw failure
     }
 
-    private func send(_ request: Request.AnyBody, to address: String, timeout: TimeAmount) async throws
-        -> Response.AnyBody?
+    private func send(_ request: Request.Body, to address: String, timeout: TimeAmount) async throws
+        -> Response.Body?
     {
         // A leadership transfer must end even if the event loops of clients are blocked.
         let loop = PeerEventLoop.group.next()
@@ -118,13 +111,13 @@ struct PeerClient: Sendable {
         defer { timer.cancel() }
         return try await connection.executeThenClose { inbound, _ in
             var bytes = ByteBuffer(integer: Preface.protobuf, endianness: .little)
-            bytes.writeEnvelope(Request(requestID: 1, anyBody: request))
+            bytes.writeEnvelope(Request(requestID: 1, body: request))
             // If the other node has already closed the connection, reading tells why.
             connection.channel.writeAndFlush(bytes, promise: nil)
             for try await envelope in inbound {
-                let body = try envelope.protobufMessage(Response.self).anyBody
+                let body = try envelope.protobufMessage(Response.self).body
                 guard case .failure(let failure) = body else { return body }
-                throw PeerClientError(failure)
+                throw PeerClientError.rejected(failure.message)
             }
             throw NIODeadline.now() < deadline ? PeerClientError.closed : PeerClientError.timeout
         }
@@ -133,31 +126,20 @@ struct PeerClient: Sendable {
 
 /// The reason why another node has not responded as expected.
 enum PeerClientError: Error, CustomStringConvertible {
-    case closed, timeout, unexpected, unknownRequest, noLeader
+    case closed, timeout, unexpected, noLeader
     case rejected(String)
     case unreachable(String, reason: String)
-
-    /// Released nodes report an unknown request only with their message. No other code may compare messages.
-    init(_ failure: FailureResponse) {
-        let isUnknown = failure.unknownRequest || failure.message == FailureResponse.unknownRequestMessage
-        self = isUnknown ? .unknownRequest : .rejected(failure.message)
-    }
 
     var description: String {
         switch self {
         case .closed: "the connection was closed"
         case .timeout: "no response in time"
         case .unexpected: "unexpected type of response"
-        case .unknownRequest: FailureResponse.unknownRequestMessage
         case .noLeader: "the cluster has no leader; start a majority of its voters"
         case .rejected(let message): message
         case .unreachable(let address, let reason): "cannot reach the node at \(address) or its leader: \(reason)"
         }
     }
-}
-
-extension FormerClusterRequest {
-    fileprivate func response(in servers: ServersResponse) -> (any AnyResponseMessage)? { Self.response(in: servers) }
 }
 
 extension ClusterRequest {

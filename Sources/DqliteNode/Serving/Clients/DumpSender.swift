@@ -103,7 +103,7 @@ struct DumpFrame {
         var head = ByteBuffer()
         head.writeWithUnsafeMutableBytes(minimumWritableBytes: FrameHeader.size) { memory in
             var writer = WordWriter(memory)
-            FrameHeader(bodyWords: words, code: AnyResponseKind.files.code!).encode(into: &writer)
+            FrameHeader(bodyWords: words, code: ResponseKind.files.code!).encode(into: &writer)
             return writer.count
         }
         head.writeBytes(message[..<(split - 8)])

@@ -6,14 +6,14 @@ import NIOPosix
 /// The response to a request that needs no database, in either encoding.
 enum LocalResponse {
     /// Respond immediately.
-    case now(Response.AnyBody)
+    case now(Response.Body)
     /// Call the closure once to start the request. It calls back with the response, on any thread.
-    case later((@escaping @Sendable (Response.AnyBody) -> Void) -> Void)
+    case later((@escaping @Sendable (Response.Body) -> Void) -> Void)
     /// Send a copy of this database.
     case dump(String)
 
     /// Changes the response, whenever it is ready.
-    func map(_ change: @escaping @Sendable (Response.AnyBody) -> Response.AnyBody) -> LocalResponse {
+    func map(_ change: @escaping @Sendable (Response.Body) -> Response.Body) -> LocalResponse {
         switch self {
         case .now(let response): .now(change(response))
         case .later(let begin): .later { respond in begin { respond(change($0)) } }
@@ -24,7 +24,7 @@ enum LocalResponse {
 
 extension NodeState {
     /// Returns the response to a request that needs no database.
-    func response(to request: Request.AnyBody) -> LocalResponse {
+    func response(to request: Request.Body) -> LocalResponse {
         switch request {
         case .leader:
             let leader = self.knownLeader
@@ -67,7 +67,7 @@ extension NodeState {
         case .transfer(let transfer):
             return self.change(.transfer(transfer.serverID == 0 ? nil : NodeID(transfer.serverID)))
         // The connection or the caller handles these requests, or passes them to the engine.
-        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession, .batch,
+        case .open, .prepare, .exec, .query, .finalize, .execSQL, .querySQL, .cancel, .grant, .closeSession,
             .resolve, .resolveRows, .awaitChange, .atomicBatch, .optimisticBatch, .listSessions, .endSession,
             .listCosts, .deleteDatabase, .beginTurn, .replay, .resumeSession:
             return .now(EngineError.unknownRequest.response)
@@ -105,7 +105,7 @@ extension NodeState {
 
     /// Responds in a task of the administration.
     private func administer(
-        _ work: @escaping @Sendable (any Administration) async throws(EngineError) -> Response.AnyBody
+        _ work: @escaping @Sendable (any Administration) async throws(EngineError) -> Response.Body
     ) -> LocalResponse {
         guard let administration = self.administration else { return .now(EngineError.unknownRequest.response) }
         return .later { respond in
@@ -133,7 +133,7 @@ extension NodeState {
     private func upload(_ piece: Upload) -> LocalResponse {
         guard self.isLeader else { return .now(EngineError.notLeader.response) }
         guard let uploads = self.administration?.uploads else { return .now(EngineError.unknownRequest.response) }
-        @Sendable func begin(_ respond: @escaping @Sendable (Response.AnyBody) -> Void) {
+        @Sendable func begin(_ respond: @escaping @Sendable (Response.Body) -> Void) {
             uploads.receive(piece) { respond($0.map { .empty($0) }.response) }
         }
         // The first piece is rejected if the database exists.
@@ -161,7 +161,7 @@ extension NodeState {
     /// Runs a closure once this node's data is recent enough, because its response shows which databases exist.
     func whenCurrent(
         for context: RequestContext = RequestContext(),
-        _ body: @escaping @Sendable (@escaping @Sendable (Response.AnyBody) -> Void) throws(EngineError) -> Void
+        _ body: @escaping @Sendable (@escaping @Sendable (Response.Body) -> Void) throws(EngineError) -> Void
     ) -> LocalResponse {
         .later { respond in
             self.confirmFreshness(for: context) { result in

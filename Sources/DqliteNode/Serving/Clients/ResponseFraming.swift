@@ -18,11 +18,11 @@ enum ResponseFraming: Sendable {
     ///
     /// - Returns: `false` if a Failure was appended, either because `response` is one, or because the encoding cannot
     ///   represent `response`.
-    func write(_ response: Response.AnyBody, to buffer: inout ByteBuffer) -> Bool {
+    func write(_ response: Response.Body, to buffer: inout ByteBuffer) -> Bool {
         switch self {
         case .dqlite(let revision): return buffer.writeDqliteResponse(response, revision: revision)
         case .protobuf(let requestID, let appliedIndex, let newest):
-            var envelope = Response(requestID: requestID, anyBody: response)
+            var envelope = Response(requestID: requestID, body: response)
             envelope.appliedIndex = appliedIndex
             envelope.commitIndex = newest?.value ?? 0
             buffer.writeEnvelope(envelope)
@@ -46,7 +46,7 @@ enum ResponseFraming: Sendable {
         switch self {
         case .dqlite:
             let bodySize = rows.readableBytes - FrameHeader.size
-            let header = FrameHeader(bodyWords: UInt32(bodySize / 8), code: AnyResponseKind.rows.code!)
+            let header = FrameHeader(bodyWords: UInt32(bodySize / 8), code: ResponseKind.rows.code!)
             rows.withUnsafeMutableReadableBytes { memory in
                 var writer = WordWriter(UnsafeMutableRawBufferPointer(rebasing: memory.prefix(FrameHeader.size)))
                 header.encode(into: &writer)
@@ -82,7 +82,7 @@ extension ByteBuffer {
     ///
     /// - Parameter revision: The revision that the client requested.
     /// - Returns: `true` unless a Failure was appended.
-    mutating func writeDqliteResponse(_ response: Response.AnyBody, revision: UInt8 = 0) -> Bool {
+    mutating func writeDqliteResponse(_ response: Response.Body, revision: UInt8 = 0) -> Bool {
         if case .failure(let failure) = response {
             self.writeDqliteFailure(code: failure.code, message: failure.message)
             return false

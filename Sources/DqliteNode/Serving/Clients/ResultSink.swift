@@ -51,7 +51,7 @@ final class ResultSink: SessionSink, PausedResult {
     private let allocator: ByteBufferAllocator
     private let maximumSize: Int
     private let eventLoop: any EventLoop
-    private let amend: @Sendable (Response.AnyBody) -> Response.AnyBody
+    private let amend: @Sendable (Response.Body) -> Response.Body
     private let send: @Sendable (Output) -> Void
     private let state = Mutex(State())
 
@@ -61,7 +61,7 @@ final class ResultSink: SessionSink, PausedResult {
     ///   - send: Called on the event loop to send the responses.
     init(
         session: ClientSession, budget: ResultBudget, maximumSize: Int, channel: any Channel,
-        amend: @escaping @Sendable (Response.AnyBody) -> Response.AnyBody = { $0 },
+        amend: @escaping @Sendable (Response.Body) -> Response.Body = { $0 },
         send: @escaping @Sendable (Output) -> Void
     ) {
         self.session = session
@@ -141,7 +141,7 @@ final class ResultSink: SessionSink, PausedResult {
         self.end(with: self.amend(error.response))
     }
 
-    private func end(with response: Response.AnyBody) {
+    private func end(with response: Response.Body) {
         let framing = self.state.withLock { $0.framing }
         var bytes = self.allocator.buffer(capacity: 64)
         let isFailure = !framing.write(response, to: &bytes)

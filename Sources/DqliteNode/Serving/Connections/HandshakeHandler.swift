@@ -85,7 +85,7 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
             // Only this encoding has a response that belongs to no request.
             guard word == Preface.protobuf else { return context.close(promise: nil) }
             return self.close(context) {
-                $0.writeEnvelope(Response(requestID: 0, anyBody: EngineError.tooManyConnections.response))
+                $0.writeEnvelope(Response(requestID: 0, body: EngineError.tooManyConnections.response))
             }
         }
         guard let handler = self.node.flatMap({ self.handler(for: word, $0, context.remoteAddress) }) else {
@@ -139,7 +139,7 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
         let failure = EngineError.rejected(FailureCode.notAuthorized, TLSFailure.required.description).response
         self.close(context) { reply in
             switch word {
-            case Preface.protobuf: reply.writeEnvelope(Response(requestID: 0, anyBody: failure))
+            case Preface.protobuf: reply.writeEnvelope(Response(requestID: 0, body: failure))
             case Preface.dqlite, Preface.dqliteLegacy: _ = reply.writeDqliteResponse(failure)
             case Preface.raft: reply.writeBytes(GreetingHandler.tlsAlert)
             default: break

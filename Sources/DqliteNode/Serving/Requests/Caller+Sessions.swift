@@ -45,7 +45,7 @@ extension Caller {
 
     /// The engine holds the lock of its sessions while it opens a file.
     private func offTheEventLoop(
-        _ body: @escaping @Sendable (@escaping @Sendable (Response.AnyBody) -> Void) -> Void
+        _ body: @escaping @Sendable (@escaping @Sendable (Response.Body) -> Void) -> Void
     ) -> LocalResponse {
         .later { respond in NIOThreadPool.singleton.submit { _ in body(respond) } }
     }

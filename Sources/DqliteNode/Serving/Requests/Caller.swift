@@ -53,9 +53,9 @@ package struct Caller: Sendable {
 
     /// Passes on an error with which a session could not be opened. May call `completion` before returning.
     package func respond(
-        with error: EngineError, to header: RequestHeader, completion: @escaping @Sendable (Response.AnyBody) -> Void
+        with error: EngineError, to envelope: RequestEnvelope, completion: @escaping @Sendable (Response.Body) -> Void
     ) {
-        self.deliver(self.response(for: error, RequestContext(header, timeout: nil)), to: completion)
+        self.deliver(self.response(for: error, envelope.context(timeout: nil)), to: completion)
     }
 
     /// Returns the response to the OpenRequest in the protobuf encoding.
@@ -81,14 +81,8 @@ package struct Caller: Sendable {
     }
 
     /// Returns the response to a request that needs no session.
-    func response(to request: Request.AnyBody) -> LocalResponse {
+    func response(to request: Request.Body) -> LocalResponse {
         do { try self.authorize(request) } catch { return .now(error.response) }
-        if case .cluster(let cluster) = request {
-            if let problem = cluster.contradiction { return .now(EngineError.malformed(problem).response) }
-            if let operation = cluster.operations.first {
-                return self.response(to: operation).map { [node] in $0.forClusterRequest(node.servers) }
-            }
-        }
         switch request {
         case .listSessions: return self.listSessions()
         case .listCosts(let request): return self.listCosts(request)
@@ -99,23 +93,23 @@ package struct Caller: Sendable {
     }
 
     /// Responds to a request that needs no session with a single message. May call `completion` before returning.
-    package func respond(to request: Request.AnyBody, completion: @escaping @Sendable (Response.AnyBody) -> Void) {
+    package func respond(to request: Request.Body, completion: @escaping @Sendable (Response.Body) -> Void) {
         self.deliver(self.response(to: request), to: completion)
     }
 
-    private func deliver(_ response: LocalResponse, to completion: @escaping @Sendable (Response.AnyBody) -> Void) {
+    private func deliver(_ response: LocalResponse, to completion: @escaping @Sendable (Response.Body) -> Void) {
         switch response {
         case .now(let response): completion(response)
         case .later(let begin): begin(completion)
         case .dump(let name):
             self.node.dumpIntoMemory(database: name, for: RequestContext()) {
-                completion($0.map(Response.AnyBody.files).response)
+                completion($0.map(Response.Body.files).response)
             }
         }
     }
 
     /// Records a request in the metrics of the node.
-    package func finished(_ kind: AnyRequestKind?, since start: NIODeadline, failed: Bool) {
+    package func finished(_ kind: RequestKind?, since start: NIODeadline, failed: Bool) {
         self.node.metrics.requestFinished(kind, since: start, failed: failed)
     }
 }

@@ -1,6 +1,7 @@
 package import DqliteEngine
 import DqliteFraming
 package import DqliteProtocol
+import DqliteRaft
 import DqliteWire
 package import NIOCore
 
@@ -10,7 +11,9 @@ package struct RequestEnvelope: Sendable {
     package var header: RequestHeader
     package var body: ByteBuffer
     /// Whether the request was an AwaitChangeRequest. The engine ends it with a result, but its response is empty.
-    package private(set) var omitsResult = false
+    package private(set) var awaitsChange = false
+    /// For a request that asks for the outcome of a write, an entry that was committed before the write was sent.
+    private(set) var resolvesAfter: LogIndex?
     /// Whether the request was an AtomicBatchRequest or an OptimisticBatchRequest, which the engine runs as queries.
     private(set) var isBatch = false
     /// Whether the body can have checked reads.
@@ -22,36 +25,51 @@ package struct RequestEnvelope: Sendable {
 
     private static let begin = ByteBuffer(bytes: ExecSQLRequest(sql: "BEGIN IMMEDIATE").protobufBytes())
 
+    /// The engine runs only statements, so this turns each other request for a session into a statement with the same
+    /// meaning. A request that cannot be decoded stays as it is, and fails when it runs.
     package init(header: RequestHeader, body: ByteBuffer) {
         self.header = header
         self.body = body
-        if header.anyKind == .atomicBatch || header.anyKind == .optimisticBatch {
-            self.header.anyKind = .querySQL
+        switch header.kind {
+        case .atomicBatch, .optimisticBatch:
+            self.header.kind = .querySQL
             self.isBatch = true
-            self.checksReads = header.anyKind != .atomicBatch
-        }
-        if header.anyKind == .replay {
-            self.header.anyKind = .execSQL
+            self.checksReads = header.kind == .optimisticBatch
+        case .replay:
+            self.header.kind = .execSQL
             self.turn = .replays
+        case .beginTurn, .resumeSession, .resolve, .resolveRows, .awaitChange:
+            if let request = try? self.decodedBody() { self.becomeStatement(for: request) }
+        default: break
         }
-        if header.anyKind == .beginTurn, case .beginTurn(let begin)? = try? self.decodedBody() {
-            self.header.anyKind = .execSQL
+    }
+
+    private mutating func becomeStatement(for request: Request.Body) {
+        let original: ByteBuffer = self.body
+        self.header.kind = .execSQL
+        self.body = ByteBuffer()
+        switch request {
+        case .beginTurn(let begin):
             self.turn = .begins(ticket: begin.ticket)
             self.body = Self.begin
+        case .resumeSession(let resume): self.resumedState = resume.state
+        case .resolve(let write): self.resolve(write)
+        case .resolveRows(let rows):
+            self.header.kind = .querySQL
+            self.resolve(rows.write)
+        case .awaitChange:
+            self.awaitsChange = true
+            self.checksReads = original.readableBytes > 0
+            // A wait can last for days, and must not keep the whole buffer in which it has arrived.
+            if self.checksReads { self.body = ByteBuffer(bytes: original.readableBytesView) }
+        default: preconditionFailure("the request has no statement with the same meaning")
         }
-        if header.anyKind == .resumeSession, case .resumeSession(let resume)? = try? self.decodedBody() {
-            self.header.anyKind = .execSQL
-            self.resumedState = resume.state
-            self.body = ByteBuffer()
-        }
-        // A request that cannot be decoded stays as it is, and fails when it runs.
-        guard self.header.kind == nil, header.anyKind?.message.needsDatabase == true,
-            let request = try? self.decodedBody(), self.header.becomeStatement(for: request)
-        else { return }
-        self.omitsResult = header.anyKind == .awaitChange
-        self.checksReads = self.omitsResult && body.readableBytes > 0
-        // A wait can last for days, and must not keep the whole buffer in which it has arrived.
-        self.body = self.checksReads ? ByteBuffer(bytes: body.readableBytesView) : ByteBuffer()
+    }
+
+    private mutating func resolve(_ write: ResolveRequest) {
+        self.header.exactlyOnceSession = write.session
+        self.header.exactlyOnceSequence = write.sequence
+        self.resolvesAfter = LogIndex(max(1, write.after))
     }
 
     init(_ envelope: ByteBuffer) throws(WireError) {
@@ -69,7 +87,7 @@ package struct RequestEnvelope: Sendable {
             var reader = ProtobufReader(bytes, message: Request.messageName)
             var (body, last) = (ByteBuffer(), UInt32(0))
             while let key = try reader.nextKey() {
-                guard AnyRequestKind(protobufKey: key) != nil else {
+                guard RequestKind(protobufKey: key) != nil else {
                     try reader.skip(key)
                     continue
                 }
@@ -84,11 +102,25 @@ package struct RequestEnvelope: Sendable {
     var requestID: UInt64 { self.header.requestID }
     var sessionID: UInt64 { self.header.sessionID }
     /// The kind of the body, or `nil` if this node does not know it.
-    var kind: AnyRequestKind? { self.header.anyKind }
+    var kind: RequestKind? { self.header.kind }
+    /// The kind if the engine can run the request, which are the statements of the dqlite encoding.
+    package var statement: RequestKind? { self.kind.flatMap { $0.message.needsDatabase && $0.code != nil ? $0 : nil } }
+
+    /// Returns the settings for the engine.
+    func context(timeout: Duration?) -> RequestContext {
+        var context = RequestContext(self.header, timeout: timeout)
+        context.awaitsChange = self.awaitsChange
+        context.resolvesAfter = self.resolvesAfter
+        context.isBatch = self.isBatch
+        context.checksReads = self.checksReads
+        context.turn = self.turn
+        context.resumedState = self.resumedState
+        return context
+    }
 
     /// Whether the request is likely to need the write lock. Queries rarely do, unless they are marked as writes.
     var isWrite: Bool {
-        self.header.resolveAfter == 0
+        self.resolvesAfter == nil
             && (self.kind == .exec || self.kind == .execSQL || self.isBatch || self.header.exactlyOnceSession != 0)
     }
 
@@ -106,17 +138,14 @@ package struct RequestEnvelope: Sendable {
         if ![.default, .linearizable, .leader, .stale].contains(self.header.readConsistency) {
             return "unrecognized read consistency \(self.header.readConsistency.rawValue)"
         }
-        if self.header.holdsSnapshot || self.header.awaitsChange,
+        if self.header.holdsSnapshot || self.awaitsChange,
             self.sessionID == 0 || self.header.readConsistency != .stale || self.header.exactlyOnceSession != 0
-                || self.kind != (self.header.awaitsChange ? .execSQL : .querySQL)
-                || self.header.holdsSnapshot == self.header.awaitsChange || self.isBatch
+                || self.header.holdsSnapshot && (self.kind != .querySQL || self.isBatch)
         {
-            return
-                "holds_snapshot is for QuerySQL, and awaits_change for ExecSQL; they and AwaitChange need a session "
-                + "and a stale read"
+            return "holds_snapshot is for QuerySQL; it and AwaitChange need a session and a stale read"
         }
         let (session, sequence) = (self.header.exactlyOnceSession, self.header.exactlyOnceSequence)
-        if session != 0 || sequence != 0 || self.header.resolveAfter != 0,
+        if session != 0 || sequence != 0 || self.resolvesAfter != nil,
             session == 0 || sequence == 0 || self.kind?.message.canBeInterrupted != true
         {
             return "an exactly-once write must be a statement, with both exactly_once_session and exactly_once_sequence"
@@ -124,17 +153,16 @@ package struct RequestEnvelope: Sendable {
         if !self.header.database.isEmpty, self.kind?.message.needsDatabase != true {
             return "only a statement can name its database"
         }
-        if self.kind == .batch { return "this node does not support BatchRequest; use AtomicBatchRequest" }
         return nil
     }
 
     /// Decodes the body.
-    package func decodedBody() throws(EngineError) -> Request.AnyBody {
+    package func decodedBody() throws(EngineError) -> Request.Body {
         guard let message = self.kind?.message else { throw .unknownRequest }
         do throws(WireError) {
             return try self.body.withReadableMemory { bytes throws(WireError) in
                 var reader = ProtobufReader(bytes, message: message.messageName)
-                return try message.init(protobuf: &reader).anyBody
+                return try message.init(protobuf: &reader).body
             }
         } catch {
             throw .malformed("\(error)")

@@ -30,17 +30,11 @@ package struct RequestScheduler {
 
         /// Returns the settings for the engine, with the time that is left.
         package func context(at now: NIODeadline) -> RequestContext {
-            let timeout = self.deadline.map { max(Duration($0 - now), .zero) }
-            var context = RequestContext(self.envelope.header, timeout: timeout)
-            context.isBatch = self.envelope.isBatch
-            context.checksReads = self.envelope.checksReads
-            context.turn = self.envelope.turn
-            context.resumedState = self.envelope.resumedState
-            return context
+            self.envelope.context(timeout: self.deadline.map { max(Duration($0 - now), .zero) })
         }
 
         /// The time from which the metrics count the request. A wait for a change is no latency.
-        package var start: NIODeadline { self.envelope.header.awaitsChange ? .now() : self.arrival }
+        package var start: NIODeadline { self.envelope.awaitsChange ? .now() : self.arrival }
 
         /// Returns the error of a request that is withdrawn while it waits.
         package func withdrawn(_ reason: EngineError) -> EngineError {

@@ -68,7 +68,7 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
     }
 
     private func openSession(_ name: String?, _ envelope: RequestEnvelope) throws(EngineError) -> ClientSession {
-        try self.caller.admit(RequestContext(envelope.header, timeout: nil))
+        try self.caller.admit(envelope.context(timeout: nil))
         guard let name, !self.isClosed else { throw .noDatabase }
         return try self.caller.openSession(database: name, isStateless: envelope.sessionID == 0)
     }

@@ -6,7 +6,7 @@ import NIOCore
 /// Decides what a client may do, in both encodings (rule 49). Each request is checked against the current list.
 extension Caller {
     /// Throws unless the caller may send a request that is not a statement.
-    func authorize(_ request: Request.AnyBody) throws(EngineError) {
+    func authorize(_ request: Request.Body) throws(EngineError) {
         let (needed, database) = request.need
         guard self.right(for: database) >= needed else { throw self.denial(needed, for: database) }
     }
@@ -26,7 +26,7 @@ extension Caller {
     }
 
     /// Removes the databases that the caller may not read from a response, and all free text, which can name them.
-    func restricted(_ response: Response.AnyBody) -> Response.AnyBody {
+    func restricted(_ response: Response.Body) -> Response.Body {
         guard self.client != nil else { return response }
         switch response {
         case .listDatabases(var list):

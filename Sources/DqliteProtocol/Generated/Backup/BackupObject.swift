@@ -22,12 +22,12 @@ public import DqliteWire
     public var entryChecksum: UInt32
     /// The CRC-32C of this message without this field, or zero. With it, a reader can skip the pages of other
     /// databases.
-    public var listChecksum: UInt32 = 0
+    public var listChecksum: UInt32
     /// For the first round of a term: the first log index of that term, or zero. A round of a lower term that has
     /// reached this index is from a copy of the cluster.
-    public var termStart: UInt64 = 0
+    public var termStart: UInt64
     /// The stored bytes of each block, in the order of the pages. Empty in format 1.
-    public var blockSizes: [UInt32] = []
+    public var blockSizes: [UInt32]
 
     @inlinable
     public init(
@@ -37,7 +37,10 @@ public import DqliteWire
         partChecksums: [UInt32] = [],
         databases: [BackupEntry] = [],
         nextBase: BackupLink = BackupLink(),
-        entryChecksum: UInt32 = 0
+        entryChecksum: UInt32 = 0,
+        listChecksum: UInt32 = 0,
+        termStart: UInt64 = 0,
+        blockSizes: [UInt32] = []
     ) {
         self.clusterNumber = clusterNumber
         self.link = link
@@ -46,6 +49,9 @@ public import DqliteWire
         self.databases = databases
         self.nextBase = nextBase
         self.entryChecksum = entryChecksum
+        self.listChecksum = listChecksum
+        self.termStart = termStart
+        self.blockSizes = blockSizes
     }
 }
 

@@ -16,13 +16,11 @@ public struct AddRequest: Hashable, Sendable {
     }
 }
 
-extension AddRequest: RequestWithResponse, AnyRequestWithResponse {
+extension AddRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "AddRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .add }
-    @inlinable package static var anyKind: AnyRequestKind { .add }
     @inlinable public var body: Request.Body { .add(self) }
-    @inlinable package var anyBody: Request.AnyBody { .add(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

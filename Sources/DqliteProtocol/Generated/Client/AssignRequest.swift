@@ -10,24 +10,29 @@ public struct AssignRequest: Hashable, Sendable {
     /// The new role.
     public var role: ServerRole
     /// Whether the cluster may change the role later, to replace an absent voter with a standby. Needs version 3.
-    public var automatic: Bool = false
+    public var automatic: Bool
     /// Whether the request also succeeds if the server already has the role.
-    public var acceptsSameRole: Bool = false
+    public var acceptsSameRole: Bool
 
     @inlinable
-    public init(serverID: UInt64 = 0, role: ServerRole = .voter) {
+    public init(
+        serverID: UInt64 = 0,
+        role: ServerRole = .voter,
+        automatic: Bool = false,
+        acceptsSameRole: Bool = false
+    ) {
         self.serverID = serverID
         self.role = role
+        self.automatic = automatic
+        self.acceptsSameRole = acceptsSameRole
     }
 }
 
-extension AssignRequest: RequestWithResponse, AnyRequestWithResponse {
+extension AssignRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "AssignRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .assign }
-    @inlinable package static var anyKind: AnyRequestKind { .assign }
     @inlinable public var body: Request.Body { .assign(self) }
-    @inlinable package var anyBody: Request.AnyBody { .assign(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

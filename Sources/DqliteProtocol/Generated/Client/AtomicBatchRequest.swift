@@ -18,11 +18,11 @@ public struct AtomicBatchRequest: Hashable, Sendable {
     }
 }
 
-extension AtomicBatchRequest: WireMessage, AnyRequestWithResponse {
+extension AtomicBatchRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "AtomicBatchRequest" }
     public typealias Response = RowsResponse
-    @inlinable package static var anyKind: AnyRequestKind { .atomicBatch }
-    @inlinable package var anyBody: Request.AnyBody { .atomicBatch(self) }
+    @inlinable public static var kind: RequestKind { .atomicBatch }
+    @inlinable public var body: Request.Body { .atomicBatch(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

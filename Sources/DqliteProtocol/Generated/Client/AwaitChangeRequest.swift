@@ -6,18 +6,20 @@ public import DqliteWire
 /// request needs a session and READ_CONSISTENCY_STALE.
 public struct AwaitChangeRequest: Hashable, Sendable {
     /// All queries of the snapshot, or none. With them, the node runs them again after such a commit, and continues to
-    /// wait if their digests are the same. Older nodes ignore this field.
-    public var reads: [CheckedRead] = []
+    /// wait if their digests are the same.
+    public var reads: [CheckedRead]
 
     @inlinable
-    public init() {}
+    public init(reads: [CheckedRead] = []) {
+        self.reads = reads
+    }
 }
 
-extension AwaitChangeRequest: WireMessage, AnyRequestWithResponse {
+extension AwaitChangeRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "AwaitChangeRequest" }
     public typealias Response = EmptyResponse
-    @inlinable package static var anyKind: AnyRequestKind { .awaitChange }
-    @inlinable package var anyBody: Request.AnyBody { .awaitChange(self) }
+    @inlinable public static var kind: RequestKind { .awaitChange }
+    @inlinable public var body: Request.Body { .awaitChange(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { true }

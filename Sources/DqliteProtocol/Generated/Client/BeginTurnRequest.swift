@@ -17,11 +17,11 @@ public struct BeginTurnRequest: Hashable, Sendable {
     }
 }
 
-extension BeginTurnRequest: WireMessage, AnyRequestWithResponse {
+extension BeginTurnRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "BeginTurnRequest" }
     public typealias Response = TurnResponse
-    @inlinable package static var anyKind: AnyRequestKind { .beginTurn }
-    @inlinable package var anyBody: Request.AnyBody { .beginTurn(self) }
+    @inlinable public static var kind: RequestKind { .beginTurn }
+    @inlinable public var body: Request.Body { .beginTurn(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -13,13 +13,11 @@ public struct ClientRequest: Hashable, Sendable {
     }
 }
 
-extension ClientRequest: RequestWithResponse, AnyRequestWithResponse {
+extension ClientRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ClientRequest" }
     public typealias Response = WelcomeResponse
     @inlinable public static var kind: RequestKind { .client }
-    @inlinable package static var anyKind: AnyRequestKind { .client }
     @inlinable public var body: Request.Body { .client(self) }
-    @inlinable package var anyBody: Request.AnyBody { .client(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

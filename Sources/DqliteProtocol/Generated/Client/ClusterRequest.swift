@@ -3,27 +3,10 @@
 public import DqliteWire
 
 /// Asks for the servers of the cluster.
-///
-/// The other fields than `format` select operations that now have their own requests. They are deprecated, and only for
-/// nodes that reject those as unknown. A request may select one operation, and needs the right of that operation.
 public struct ClusterRequest: Hashable, Sendable {
     /// Revision of the response in the dqlite encoding: 0 returns IDs and addresses, and 1 also returns roles. In the
     /// protobuf encoding, the response always contains the roles.
     public var format: UInt64
-    /// Stands for RaiseVersionRequest.
-    public var raiseVersion: Bool = false
-    /// Stands for VerifyRequest.
-    public var reportsCopy: Bool = false
-    /// With `reports_copy`: the `index` of VerifyRequest.
-    public var copyIndex: UInt64 = 0
-    /// With `reports_copy`: `reads_pages` of VerifyRequest.
-    public var readsPages: Bool = false
-    /// Stands for ListDatabasesRequest.
-    public var listsDatabases: Bool = false
-    /// Stands for StatusRequest.
-    public var reportsStatus: Bool = false
-    /// One piece stands for UploadRequest.
-    public var uploads: [Upload] = []
 
     @inlinable
     public init(format: UInt64 = 0) {
@@ -31,13 +14,11 @@ public struct ClusterRequest: Hashable, Sendable {
     }
 }
 
-extension ClusterRequest: RequestWithResponse, AnyRequestWithResponse {
+extension ClusterRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ClusterRequest" }
     public typealias Response = ServersResponse
     @inlinable public static var kind: RequestKind { .cluster }
-    @inlinable package static var anyKind: AnyRequestKind { .cluster }
     @inlinable public var body: Request.Body { .cluster(self) }
-    @inlinable package var anyBody: Request.AnyBody { .cluster(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }
@@ -52,28 +33,7 @@ extension ClusterRequest: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        if self.raiseVersion {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.raiseVersion")
-        }
-        if self.reportsCopy {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.reportsCopy")
-        }
-        if self.copyIndex != 0 {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.copyIndex")
-        }
-        if self.readsPages {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.readsPages")
-        }
-        if self.listsDatabases {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.listsDatabases")
-        }
-        if self.reportsStatus {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.reportsStatus")
-        }
-        if !self.uploads.isEmpty {
-            throw WireEncodingError(.protobufOnly, field: "ClusterRequest.uploads")
-        }
-        return 8
+        8
     }
 
     @inlinable
@@ -84,26 +44,6 @@ extension ClusterRequest: DqliteMessage {
     @inlinable
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.format = try reader.word()
-        self.raiseVersion = false
-        self.reportsCopy = false
-        self.copyIndex = 0
-        self.readsPages = false
-        self.listsDatabases = false
-        self.reportsStatus = false
-        self.uploads = []
-    }
-
-    @inlinable
-    public func reduced(to revision: UInt8) -> Self {
-        var message = self
-        message.raiseVersion = false
-        message.reportsCopy = false
-        message.copyIndex = 0
-        message.readsPages = false
-        message.listsDatabases = false
-        message.reportsStatus = false
-        message.uploads = []
-        return message
     }
 }
 
@@ -114,26 +54,12 @@ extension ClusterRequest: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.format != 0 { size &+= 1 &+ varintSize(self.format) }
-        if self.raiseVersion { size &+= 2 }
-        if self.reportsCopy { size &+= 2 }
-        if self.copyIndex != 0 { size &+= 1 &+ varintSize(self.copyIndex) }
-        if self.readsPages { size &+= 2 }
-        if self.listsDatabases { size &+= 2 }
-        if self.reportsStatus { size &+= 2 }
-        for element in self.uploads { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.format != 0 { writer.varint(self.format, key: ProtobufKey.format) }
-        if self.raiseVersion { writer.varint(1, key: ProtobufKey.raiseVersion) }
-        if self.reportsCopy { writer.varint(1, key: ProtobufKey.reportsCopy) }
-        if self.copyIndex != 0 { writer.varint(self.copyIndex, key: ProtobufKey.copyIndex) }
-        if self.readsPages { writer.varint(1, key: ProtobufKey.readsPages) }
-        if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
-        if self.reportsStatus { writer.varint(1, key: ProtobufKey.reportsStatus) }
-        for element in self.uploads { writer.message(element, key: ProtobufKey.uploads) }
     }
 
     @inlinable
@@ -142,15 +68,6 @@ extension ClusterRequest: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.format: self.format = try reader.varint()
-            case ProtobufKey.raiseVersion: self.raiseVersion = try reader.varint() != 0
-            case ProtobufKey.reportsCopy: self.reportsCopy = try reader.varint() != 0
-            case ProtobufKey.copyIndex: self.copyIndex = try reader.varint()
-            case ProtobufKey.readsPages: self.readsPages = try reader.varint() != 0
-            case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
-            case ProtobufKey.reportsStatus: self.reportsStatus = try reader.varint() != 0
-            case ProtobufKey.uploads:
-                reader.reserveCapacity(of: &self.uploads, key: key)
-                self.uploads.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -161,12 +78,5 @@ extension ClusterRequest {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var format: UInt32 { 8 }
-        @inlinable public static var raiseVersion: UInt32 { 16 }
-        @inlinable public static var reportsCopy: UInt32 { 24 }
-        @inlinable public static var copyIndex: UInt32 { 32 }
-        @inlinable public static var readsPages: UInt32 { 40 }
-        @inlinable public static var listsDatabases: UInt32 { 48 }
-        @inlinable public static var reportsStatus: UInt32 { 56 }
-        @inlinable public static var uploads: UInt32 { 66 }
     }
 }

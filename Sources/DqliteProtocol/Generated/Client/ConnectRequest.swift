@@ -17,12 +17,10 @@ public struct ConnectRequest: Hashable, Sendable {
     }
 }
 
-extension ConnectRequest: RequestMessage, AnyRequestMessage {
+extension ConnectRequest: RequestMessage {
     @inlinable public static var messageName: StaticString { "ConnectRequest" }
     @inlinable public static var kind: RequestKind { .connect }
-    @inlinable package static var anyKind: AnyRequestKind { .connect }
     @inlinable public var body: Request.Body { .connect(self) }
-    @inlinable package var anyBody: Request.AnyBody { .connect(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

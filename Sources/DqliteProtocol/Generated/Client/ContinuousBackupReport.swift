@@ -15,9 +15,9 @@ public struct ContinuousBackupReport: Hashable, Sendable {
     /// A human-readable reason why changes are not stored or old objects are not deleted, or empty.
     public var error: String
     /// The oldest moment that has not expired, in milliseconds since 1970. Zero if the node knows none.
-    public var oldestMilliseconds: UInt64 = 0
-    /// The node's own retention period in milliseconds. Followers set it too. Zero if the node is too old to send it.
-    public var retentionMilliseconds: UInt64 = 0
+    public var oldestMilliseconds: UInt64
+    /// The node's own retention period in milliseconds. Followers set it too.
+    public var retentionMilliseconds: UInt64
 
     @inlinable
     public init(
@@ -25,13 +25,17 @@ public struct ContinuousBackupReport: Hashable, Sendable {
         lagMilliseconds: UInt64 = 0,
         behind: Bool = false,
         storedMilliseconds: UInt64 = 0,
-        error: String = ""
+        error: String = "",
+        oldestMilliseconds: UInt64 = 0,
+        retentionMilliseconds: UInt64 = 0
     ) {
         self.location = location
         self.lagMilliseconds = lagMilliseconds
         self.behind = behind
         self.storedMilliseconds = storedMilliseconds
         self.error = error
+        self.oldestMilliseconds = oldestMilliseconds
+        self.retentionMilliseconds = retentionMilliseconds
     }
 }
 

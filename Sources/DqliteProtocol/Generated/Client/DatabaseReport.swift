@@ -8,17 +8,26 @@ public struct DatabaseReport: Hashable, Sendable {
     public var name: String
     /// Size of its file in bytes. The newest changes are only in the log, until the next checkpoint.
     public var fileSize: UInt64
-    /// Size of all its pages in bytes, with the newest changes. Zero if the node is too old to report it.
-    public var size: UInt64 = 0
+    /// Size of all its pages in bytes, with the newest changes.
+    public var size: UInt64
     /// Bytes of `size` that are in free pages, which VACUUM would release.
-    public var freeSize: UInt64 = 0
+    public var freeSize: UInt64
     /// The definitions on which its schema depends, in order.
-    public var definitions: [DefinitionVersion] = []
+    public var definitions: [DefinitionVersion]
 
     @inlinable
-    public init(name: String = "", fileSize: UInt64 = 0) {
+    public init(
+        name: String = "",
+        fileSize: UInt64 = 0,
+        size: UInt64 = 0,
+        freeSize: UInt64 = 0,
+        definitions: [DefinitionVersion] = []
+    ) {
         self.name = name
         self.fileSize = fileSize
+        self.size = size
+        self.freeSize = freeSize
+        self.definitions = definitions
     }
 }
 

@@ -8,28 +8,33 @@ public struct DatabaseResponse: Hashable, Sendable {
     public var databaseID: UInt32
     /// Number of a new session for exactly-once writes to any database. It is valid while the node remains the leader.
     /// Zero if the node is not the leader, or if the cluster does not have version 3.
-    public var exactlyOnceSession: UInt64 = 0
+    public var exactlyOnceSession: UInt64
     /// Random part of the cluster's ID, if there is an exactly-once session. Only that cluster can resolve its writes.
-    public var clusterNumber: UInt64 = 0
+    public var clusterNumber: UInt64
     /// Longest time between two heartbeats in milliseconds. Zero if the node ignores heartbeats.
-    public var heartbeatIntervalMilliseconds: UInt64 = 0
-    /// Deprecated. Stands for FEATURE_SHARED_CONNECTIONS.
-    public var sharesConnections: Bool = false
-    /// Deprecated. Stands for FEATURE_LOCAL_READS, and says that the node knows `awaits_change` of Request.
-    public var servesLocalReads: Bool = false
+    public var heartbeatIntervalMilliseconds: UInt64
     /// The features of the node.
-    public var features: [Feature] = []
+    public var features: [Feature]
 
     @inlinable
-    public init(databaseID: UInt32 = 0) {
+    public init(
+        databaseID: UInt32 = 0,
+        exactlyOnceSession: UInt64 = 0,
+        clusterNumber: UInt64 = 0,
+        heartbeatIntervalMilliseconds: UInt64 = 0,
+        features: [Feature] = []
+    ) {
         self.databaseID = databaseID
+        self.exactlyOnceSession = exactlyOnceSession
+        self.clusterNumber = clusterNumber
+        self.heartbeatIntervalMilliseconds = heartbeatIntervalMilliseconds
+        self.features = features
     }
 }
 
-extension DatabaseResponse: ResponseMessage, AnyResponseMessage {
+extension DatabaseResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "DatabaseResponse" }
     @inlinable public static var kind: ResponseKind { .database }
-    @inlinable package static var anyKind: AnyResponseKind { .database }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 
@@ -48,12 +53,6 @@ extension DatabaseResponse: DqliteMessage {
         }
         if self.heartbeatIntervalMilliseconds != 0 {
             throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.heartbeatIntervalMilliseconds")
-        }
-        if self.sharesConnections {
-            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.sharesConnections")
-        }
-        if self.servesLocalReads {
-            throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.servesLocalReads")
         }
         if !self.features.isEmpty {
             throw WireEncodingError(.protobufOnly, field: "DatabaseResponse.features")
@@ -74,8 +73,6 @@ extension DatabaseResponse: DqliteMessage {
         self.exactlyOnceSession = 0
         self.clusterNumber = 0
         self.heartbeatIntervalMilliseconds = 0
-        self.sharesConnections = false
-        self.servesLocalReads = false
         self.features = []
     }
 
@@ -85,8 +82,6 @@ extension DatabaseResponse: DqliteMessage {
         message.exactlyOnceSession = 0
         message.clusterNumber = 0
         message.heartbeatIntervalMilliseconds = 0
-        message.sharesConnections = false
-        message.servesLocalReads = false
         message.features = []
         return message
     }
@@ -102,8 +97,6 @@ extension DatabaseResponse: ProtobufMessage {
         if self.exactlyOnceSession != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSession) }
         if self.clusterNumber != 0 { size &+= 1 &+ varintSize(self.clusterNumber) }
         if self.heartbeatIntervalMilliseconds != 0 { size &+= 1 &+ varintSize(self.heartbeatIntervalMilliseconds) }
-        if self.sharesConnections { size &+= 2 }
-        if self.servesLocalReads { size &+= 2 }
         if !self.features.isEmpty {
             var packedSize = 0
             for element in self.features { packedSize &+= varintSize(UInt64(element.rawValue)) }
@@ -120,8 +113,6 @@ extension DatabaseResponse: ProtobufMessage {
         if self.heartbeatIntervalMilliseconds != 0 {
             writer.varint(self.heartbeatIntervalMilliseconds, key: ProtobufKey.heartbeatIntervalMilliseconds)
         }
-        if self.sharesConnections { writer.varint(1, key: ProtobufKey.sharesConnections) }
-        if self.servesLocalReads { writer.varint(1, key: ProtobufKey.servesLocalReads) }
         if !self.features.isEmpty {
             var packedSize = 0
             for element in self.features { packedSize &+= varintSize(UInt64(element.rawValue)) }
@@ -139,8 +130,6 @@ extension DatabaseResponse: ProtobufMessage {
             case ProtobufKey.exactlyOnceSession: self.exactlyOnceSession = try reader.varint()
             case ProtobufKey.clusterNumber: self.clusterNumber = try reader.varint()
             case ProtobufKey.heartbeatIntervalMilliseconds: self.heartbeatIntervalMilliseconds = try reader.varint()
-            case ProtobufKey.sharesConnections: self.sharesConnections = try reader.varint() != 0
-            case ProtobufKey.servesLocalReads: self.servesLocalReads = try reader.varint() != 0
             case ProtobufKey.features:
                 var elements = try reader.nested("DatabaseResponse")
                 while !elements.isAtEnd {
@@ -161,8 +150,6 @@ extension DatabaseResponse {
         @inlinable public static var exactlyOnceSession: UInt32 { 16 }
         @inlinable public static var clusterNumber: UInt32 { 24 }
         @inlinable public static var heartbeatIntervalMilliseconds: UInt32 { 32 }
-        @inlinable public static var sharesConnections: UInt32 { 40 }
-        @inlinable public static var servesLocalReads: UInt32 { 48 }
         @inlinable public static var features: UInt32 { 58 }
     }
 }

@@ -14,13 +14,11 @@ public struct DeleteDatabaseRequest: Hashable, Sendable {
     }
 }
 
-extension DeleteDatabaseRequest: RequestWithResponse, AnyRequestWithResponse {
+extension DeleteDatabaseRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "DeleteDatabaseRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .deleteDatabase }
-    @inlinable package static var anyKind: AnyRequestKind { .deleteDatabase }
     @inlinable public var body: Request.Body { .deleteDatabase(self) }
-    @inlinable package var anyBody: Request.AnyBody { .deleteDatabase(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

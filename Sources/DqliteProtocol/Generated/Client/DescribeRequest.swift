@@ -13,13 +13,11 @@ public struct DescribeRequest: Hashable, Sendable {
     }
 }
 
-extension DescribeRequest: RequestWithResponse, AnyRequestWithResponse {
+extension DescribeRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "DescribeRequest" }
     public typealias Response = MetadataResponse
     @inlinable public static var kind: RequestKind { .describe }
-    @inlinable package static var anyKind: AnyRequestKind { .describe }
     @inlinable public var body: Request.Body { .describe(self) }
-    @inlinable package var anyBody: Request.AnyBody { .describe(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

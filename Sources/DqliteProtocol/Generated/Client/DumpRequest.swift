@@ -13,13 +13,11 @@ public struct DumpRequest: Hashable, Sendable {
     }
 }
 
-extension DumpRequest: RequestWithResponse, AnyRequestWithResponse {
+extension DumpRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "DumpRequest" }
     public typealias Response = FilesResponse
     @inlinable public static var kind: RequestKind { .dump }
-    @inlinable package static var anyKind: AnyRequestKind { .dump }
     @inlinable public var body: Request.Body { .dump(self) }
-    @inlinable package var anyBody: Request.AnyBody { .dump(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -7,18 +7,18 @@ public struct EmptyResponse: Hashable, Sendable {
     /// Always zero.
     public var unused: UInt64
     /// After the last piece of an UploadRequest: the indexes that did not match their tables, and were rebuilt.
-    public var rebuiltIndexes: [String] = []
+    public var rebuiltIndexes: [String]
 
     @inlinable
-    public init(unused: UInt64 = 0) {
+    public init(unused: UInt64 = 0, rebuiltIndexes: [String] = []) {
         self.unused = unused
+        self.rebuiltIndexes = rebuiltIndexes
     }
 }
 
-extension EmptyResponse: ResponseMessage, AnyResponseMessage {
+extension EmptyResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "EmptyResponse" }
     @inlinable public static var kind: ResponseKind { .empty }
-    @inlinable package static var anyKind: AnyResponseKind { .empty }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -13,11 +13,11 @@ public struct EndSessionRequest: Hashable, Sendable {
     }
 }
 
-extension EndSessionRequest: WireMessage, AnyRequestWithResponse {
+extension EndSessionRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "EndSessionRequest" }
     public typealias Response = EmptyResponse
-    @inlinable package static var anyKind: AnyRequestKind { .endSession }
-    @inlinable package var anyBody: Request.AnyBody { .endSession(self) }
+    @inlinable public static var kind: RequestKind { .endSession }
+    @inlinable public var body: Request.Body { .endSession(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -19,13 +19,11 @@ public struct ExecRequest: Hashable, Sendable {
     }
 }
 
-extension ExecRequest: RequestWithResponse, AnyRequestWithResponse {
+extension ExecRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ExecRequest" }
     public typealias Response = ResultResponse
     @inlinable public static var kind: RequestKind { .exec }
-    @inlinable package static var anyKind: AnyRequestKind { .exec }
     @inlinable public var body: Request.Body { .exec(self) }
-    @inlinable package var anyBody: Request.AnyBody { .exec(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -20,13 +20,11 @@ public struct ExecSQLRequest: Hashable, Sendable {
     }
 }
 
-extension ExecSQLRequest: RequestWithResponse, AnyRequestWithResponse {
+extension ExecSQLRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ExecSQLRequest" }
     public typealias Response = ResultResponse
     @inlinable public static var kind: RequestKind { .execSQL }
-    @inlinable package static var anyKind: AnyRequestKind { .execSQL }
     @inlinable public var body: Request.Body { .execSQL(self) }
-    @inlinable package var anyBody: Request.AnyBody { .execSQL(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -11,46 +11,58 @@ public struct FailureResponse: Hashable, Sendable {
     public var message: String
     /// The outcome of the write, if the request was a write.
     public var outcome: WriteOutcome
-    /// For Failure 10250, the address of the leader, if the node knows that another node is the leader. Older nodes
-    /// never set this field. If it is empty, send a LeaderRequest.
+    /// For Failure 10250, the address of the leader, if the node knows that another node is the leader. If it is empty,
+    /// send a LeaderRequest.
     public var leaderAddress: String
     /// Whether the request was waiting for the write lock, or behind other writes, when it timed out or was canceled.
-    public var awaitedWriteLock: Bool = false
+    public var awaitedWriteLock: Bool
     /// Whether the node does not know the request. The code is 1005 then, as for a request that it cannot decode.
-    public var unknownRequest: Bool = false
+    public var unknownRequest: Bool
     /// The position of the statement of an AtomicBatchRequest that has failed, from 1 on. Zero if no single one has.
-    public var failedStatement: UInt64 = 0
+    public var failedStatement: UInt64
     /// Whether the node has worded the message itself, so that it contains no values and no SQL, only names. The
-    /// messages of SQLite, of triggers, and of an application's functions can quote both. Older nodes never set this
-    /// field.
-    public var isSafeToLog: Bool = false
+    /// messages of SQLite, of triggers, and of an application's functions can quote both.
+    public var isSafeToLog: Bool
     /// If the request has set `wants_end`, and has reached its session.
-    public var end: StatementEnd? = nil
+    public var end: StatementEnd?
     /// Whether the database needs a function, a collation, or a module that this node cannot use yet. The statement can
-    /// succeed under another leader, or after a REINDEX. Older nodes never set this field.
-    public var awaitsDefinition: Bool = false
+    /// succeed under another leader, or after a REINDEX.
+    public var awaitsDefinition: Bool
     /// Whether the node has refused a write because more arrive than it can run. Repeating it soon adds to the
     /// overload.
-    public var isOverload: Bool = false
+    public var isOverload: Bool
 
     @inlinable
     public init(
         code: UInt64 = 0,
         message: String = "",
         outcome: WriteOutcome = .unspecified,
-        leaderAddress: String = ""
+        leaderAddress: String = "",
+        awaitedWriteLock: Bool = false,
+        unknownRequest: Bool = false,
+        failedStatement: UInt64 = 0,
+        isSafeToLog: Bool = false,
+        end: StatementEnd? = nil,
+        awaitsDefinition: Bool = false,
+        isOverload: Bool = false
     ) {
         self.code = code
         self.message = message
         self.outcome = outcome
         self.leaderAddress = leaderAddress
+        self.awaitedWriteLock = awaitedWriteLock
+        self.unknownRequest = unknownRequest
+        self.failedStatement = failedStatement
+        self.isSafeToLog = isSafeToLog
+        self.end = end
+        self.awaitsDefinition = awaitsDefinition
+        self.isOverload = isOverload
     }
 }
 
-extension FailureResponse: ResponseMessage, AnyResponseMessage {
+extension FailureResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "FailureResponse" }
     @inlinable public static var kind: ResponseKind { .failure }
-    @inlinable package static var anyKind: AnyResponseKind { .failure }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

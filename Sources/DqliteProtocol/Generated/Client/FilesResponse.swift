@@ -17,10 +17,9 @@ public struct FilesResponse: Hashable, Sendable {
     }
 }
 
-extension FilesResponse: ResponseMessage, AnyResponseMessage {
+extension FilesResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "FilesResponse" }
     @inlinable public static var kind: ResponseKind { .files }
-    @inlinable package static var anyKind: AnyResponseKind { .files }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -16,13 +16,11 @@ public struct FinalizeRequest: Hashable, Sendable {
     }
 }
 
-extension FinalizeRequest: RequestWithResponse, AnyRequestWithResponse {
+extension FinalizeRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "FinalizeRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .finalize }
-    @inlinable package static var anyKind: AnyRequestKind { .finalize }
     @inlinable public var body: Request.Body { .finalize(self) }
-    @inlinable package var anyBody: Request.AnyBody { .finalize(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -13,13 +13,11 @@ public struct HeartbeatRequest: Hashable, Sendable {
     }
 }
 
-extension HeartbeatRequest: RequestWithResponse, AnyRequestWithResponse {
+extension HeartbeatRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "HeartbeatRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .heartbeat }
-    @inlinable package static var anyKind: AnyRequestKind { .heartbeat }
     @inlinable public var body: Request.Body { .heartbeat(self) }
-    @inlinable package var anyBody: Request.AnyBody { .heartbeat(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -13,13 +13,11 @@ public struct InterruptRequest: Hashable, Sendable {
     }
 }
 
-extension InterruptRequest: RequestWithResponse, AnyRequestWithResponse {
+extension InterruptRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "InterruptRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .interrupt }
-    @inlinable package static var anyKind: AnyRequestKind { .interrupt }
     @inlinable public var body: Request.Body { .interrupt(self) }
-    @inlinable package var anyBody: Request.AnyBody { .interrupt(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

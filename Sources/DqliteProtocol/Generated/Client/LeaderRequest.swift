@@ -13,13 +13,11 @@ public struct LeaderRequest: Hashable, Sendable {
     }
 }
 
-extension LeaderRequest: RequestWithResponse, AnyRequestWithResponse {
+extension LeaderRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "LeaderRequest" }
     public typealias Response = ServerResponse
     @inlinable public static var kind: RequestKind { .leader }
-    @inlinable package static var anyKind: AnyRequestKind { .leader }
     @inlinable public var body: Request.Body { .leader(self) }
-    @inlinable package var anyBody: Request.AnyBody { .leader(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -13,10 +13,9 @@ public struct LegacyServerResponse: Hashable, Sendable {
     }
 }
 
-extension LegacyServerResponse: ResponseMessage, AnyResponseMessage {
+extension LegacyServerResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "LegacyServerResponse" }
     @inlinable public static var kind: ResponseKind { .server }
-    @inlinable package static var anyKind: AnyResponseKind { .server }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -17,11 +17,11 @@ public struct ListCostsRequest: Hashable, Sendable {
     }
 }
 
-extension ListCostsRequest: WireMessage, AnyRequestWithResponse {
+extension ListCostsRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ListCostsRequest" }
     public typealias Response = ListCostsResponse
-    @inlinable package static var anyKind: AnyRequestKind { .listCosts }
-    @inlinable package var anyBody: Request.AnyBody { .listCosts(self) }
+    @inlinable public static var kind: RequestKind { .listCosts }
+    @inlinable public var body: Request.Body { .listCosts(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -28,9 +28,9 @@ public struct ListCostsResponse: Hashable, Sendable {
     }
 }
 
-extension ListCostsResponse: WireMessage, AnyResponseMessage {
+extension ListCostsResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ListCostsResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .listCosts }
+    @inlinable public static var kind: ResponseKind { .listCosts }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -8,11 +8,11 @@ public struct ListDatabasesRequest: Hashable, Sendable {
     public init() {}
 }
 
-extension ListDatabasesRequest: WireMessage, AnyRequestWithResponse {
+extension ListDatabasesRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ListDatabasesRequest" }
     public typealias Response = ListDatabasesResponse
-    @inlinable package static var anyKind: AnyRequestKind { .listDatabases }
-    @inlinable package var anyBody: Request.AnyBody { .listDatabases(self) }
+    @inlinable public static var kind: RequestKind { .listDatabases }
+    @inlinable public var body: Request.Body { .listDatabases(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -13,9 +13,9 @@ public struct ListDatabasesResponse: Hashable, Sendable {
     }
 }
 
-extension ListDatabasesResponse: WireMessage, AnyResponseMessage {
+extension ListDatabasesResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ListDatabasesResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .listDatabases }
+    @inlinable public static var kind: ResponseKind { .listDatabases }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -8,11 +8,11 @@ public struct ListSessionsRequest: Hashable, Sendable {
     public init() {}
 }
 
-extension ListSessionsRequest: WireMessage, AnyRequestWithResponse {
+extension ListSessionsRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ListSessionsRequest" }
     public typealias Response = ListSessionsResponse
-    @inlinable package static var anyKind: AnyRequestKind { .listSessions }
-    @inlinable package var anyBody: Request.AnyBody { .listSessions(self) }
+    @inlinable public static var kind: RequestKind { .listSessions }
+    @inlinable public var body: Request.Body { .listSessions(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

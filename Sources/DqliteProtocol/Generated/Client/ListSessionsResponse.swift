@@ -16,9 +16,9 @@ public struct ListSessionsResponse: Hashable, Sendable {
     }
 }
 
-extension ListSessionsResponse: WireMessage, AnyResponseMessage {
+extension ListSessionsResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ListSessionsResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .listSessions }
+    @inlinable public static var kind: ResponseKind { .listSessions }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

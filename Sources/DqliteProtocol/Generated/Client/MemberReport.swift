@@ -28,7 +28,7 @@ public struct MemberReport: Hashable, Sendable {
     public var connectionError: String
     /// Milliseconds for which the member has responded and has lacked a committed entry, without storing any entry. The
     /// time in which entries or a snapshot are on their way to it does not count.
-    public var stallMilliseconds: UInt64 = 0
+    public var stallMilliseconds: UInt64
 
     @inlinable
     public init(
@@ -42,7 +42,8 @@ public struct MemberReport: Hashable, Sendable {
         silenceMilliseconds: UInt64 = 0,
         needsSnapshot: Bool = false,
         damaged: Bool = false,
-        connectionError: String = ""
+        connectionError: String = "",
+        stallMilliseconds: UInt64 = 0
     ) {
         self.serverID = serverID
         self.address = address
@@ -55,6 +56,7 @@ public struct MemberReport: Hashable, Sendable {
         self.needsSnapshot = needsSnapshot
         self.damaged = damaged
         self.connectionError = connectionError
+        self.stallMilliseconds = stallMilliseconds
     }
 }
 

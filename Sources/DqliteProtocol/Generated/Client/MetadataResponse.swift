@@ -16,10 +16,9 @@ public struct MetadataResponse: Hashable, Sendable {
     }
 }
 
-extension MetadataResponse: ResponseMessage, AnyResponseMessage {
+extension MetadataResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "MetadataResponse" }
     @inlinable public static var kind: ResponseKind { .metadata }
-    @inlinable package static var anyKind: AnyResponseKind { .metadata }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

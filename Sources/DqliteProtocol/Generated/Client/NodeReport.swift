@@ -52,25 +52,25 @@ public struct NodeReport: Hashable, Sendable {
     /// list of permissions. Empty if there is none.
     public var securityWarning: String
     /// Whether the node knows that it was removed from the cluster.
-    public var removed: Bool = false
+    public var removed: Bool
     /// The continuous backup, if the node has a storage for it.
-    public var continuousBackup: ContinuousBackupReport? = nil
+    public var continuousBackup: ContinuousBackupReport?
     /// The functions, collations, and modules that the node has from its application and its extensions, in order.
-    public var definitions: [DefinitionVersion] = []
+    public var definitions: [DefinitionVersion]
     /// The version of the node's SQLite, such as "3.45.3".
-    public var sqliteVersion: String = ""
+    public var sqliteVersion: String
     /// The ID of the node's cluster, as it appears in the names of backups. Empty if it has none.
-    public var clusterID: String = ""
+    public var clusterID: String
     /// Human-readable descriptions of mistakes that do not keep the node from working.
-    public var warnings: [String] = []
+    public var warnings: [String]
     /// Whether the node has closed its files, and responds to no other request. `problem` says what it waits for.
-    public var waiting: Bool = false
+    public var waiting: Bool
     /// The settings that the node applies to the whole cluster while it leads, in a fixed order.
-    public var leaderSettings: [LeaderSetting] = []
+    public var leaderSettings: [LeaderSetting]
     /// How many fewer members have the data than the node's list of members demands. Zero if it has no list.
-    public var missingMembers: UInt64 = 0
+    public var missingMembers: UInt64
     /// The addresses in the node's list of members at which it has just reached nodes of other clusters.
-    public var foreignNodes: [String] = []
+    public var foreignNodes: [String]
 
     @inlinable
     public init(
@@ -96,7 +96,17 @@ public struct NodeReport: Hashable, Sendable {
         backupError: String = "",
         tlsMode: String = "",
         certificateExpiry: UInt64 = 0,
-        securityWarning: String = ""
+        securityWarning: String = "",
+        removed: Bool = false,
+        continuousBackup: ContinuousBackupReport? = nil,
+        definitions: [DefinitionVersion] = [],
+        sqliteVersion: String = "",
+        clusterID: String = "",
+        warnings: [String] = [],
+        waiting: Bool = false,
+        leaderSettings: [LeaderSetting] = [],
+        missingMembers: UInt64 = 0,
+        foreignNodes: [String] = []
     ) {
         self.serverID = serverID
         self.address = address
@@ -121,6 +131,16 @@ public struct NodeReport: Hashable, Sendable {
         self.tlsMode = tlsMode
         self.certificateExpiry = certificateExpiry
         self.securityWarning = securityWarning
+        self.removed = removed
+        self.continuousBackup = continuousBackup
+        self.definitions = definitions
+        self.sqliteVersion = sqliteVersion
+        self.clusterID = clusterID
+        self.warnings = warnings
+        self.waiting = waiting
+        self.leaderSettings = leaderSettings
+        self.missingMembers = missingMembers
+        self.foreignNodes = foreignNodes
     }
 }
 

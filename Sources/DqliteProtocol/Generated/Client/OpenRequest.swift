@@ -6,8 +6,8 @@ public import DqliteWire
 /// create it. The first committed transaction does.
 public struct OpenRequest: Hashable, Sendable {
     /// A plain file name, or `file:NAME?key=value&…` with SQLite URI parameters. Nodes accept `mode=ro`, `mode=rw`,
-    /// `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`, which
-    /// older nodes reject, statements fail with Failure 1002 while the database is missing, empty, or deleted.
+    /// `mode=rwc`, `mode=existing`, and `cache=private`, and reject all other parameters. With `mode=existing`,
+    /// statements fail with Failure 1002 while the database is missing, empty, or deleted.
     public var name: String
     /// Ignored.
     public var flags: UInt64
@@ -22,13 +22,11 @@ public struct OpenRequest: Hashable, Sendable {
     }
 }
 
-extension OpenRequest: RequestWithResponse, AnyRequestWithResponse {
+extension OpenRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "OpenRequest" }
     public typealias Response = DatabaseResponse
     @inlinable public static var kind: RequestKind { .open }
-    @inlinable package static var anyKind: AnyRequestKind { .open }
     @inlinable public var body: Request.Body { .open(self) }
-    @inlinable package var anyBody: Request.AnyBody { .open(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

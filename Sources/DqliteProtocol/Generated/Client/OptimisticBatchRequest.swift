@@ -18,11 +18,11 @@ public struct OptimisticBatchRequest: Hashable, Sendable {
     }
 }
 
-extension OptimisticBatchRequest: WireMessage, AnyRequestWithResponse {
+extension OptimisticBatchRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "OptimisticBatchRequest" }
     public typealias Response = RowsResponse
-    @inlinable package static var anyKind: AnyRequestKind { .optimisticBatch }
-    @inlinable package var anyBody: Request.AnyBody { .optimisticBatch(self) }
+    @inlinable public static var kind: RequestKind { .optimisticBatch }
+    @inlinable public var body: Request.Body { .optimisticBatch(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -17,13 +17,11 @@ public struct PrepareRequest: Hashable, Sendable {
     }
 }
 
-extension PrepareRequest: RequestWithResponse, AnyRequestWithResponse {
+extension PrepareRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "PrepareRequest" }
     public typealias Response = StatementResponse
     @inlinable public static var kind: RequestKind { .prepare }
-    @inlinable package static var anyKind: AnyRequestKind { .prepare }
     @inlinable public var body: Request.Body { .prepare(self) }
-    @inlinable package var anyBody: Request.AnyBody { .prepare(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -19,13 +19,11 @@ public struct QueryRequest: Hashable, Sendable {
     }
 }
 
-extension QueryRequest: RequestWithResponse, AnyRequestWithResponse {
+extension QueryRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "QueryRequest" }
     public typealias Response = RowsResponse
     @inlinable public static var kind: RequestKind { .query }
-    @inlinable package static var anyKind: AnyRequestKind { .query }
     @inlinable public var body: Request.Body { .query(self) }
-    @inlinable package var anyBody: Request.AnyBody { .query(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

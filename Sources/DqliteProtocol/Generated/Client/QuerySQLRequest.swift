@@ -19,13 +19,11 @@ public struct QuerySQLRequest: Hashable, Sendable {
     }
 }
 
-extension QuerySQLRequest: RequestWithResponse, AnyRequestWithResponse {
+extension QuerySQLRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "QuerySQLRequest" }
     public typealias Response = RowsResponse
     @inlinable public static var kind: RequestKind { .querySQL }
-    @inlinable package static var anyKind: AnyRequestKind { .querySQL }
     @inlinable public var body: Request.Body { .querySQL(self) }
-    @inlinable package var anyBody: Request.AnyBody { .querySQL(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

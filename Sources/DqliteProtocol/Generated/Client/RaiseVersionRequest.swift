@@ -9,11 +9,11 @@ public struct RaiseVersionRequest: Hashable, Sendable {
     public init() {}
 }
 
-extension RaiseVersionRequest: WireMessage, AnyRequestWithResponse {
+extension RaiseVersionRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "RaiseVersionRequest" }
     public typealias Response = RaiseVersionResponse
-    @inlinable package static var anyKind: AnyRequestKind { .raiseVersion }
-    @inlinable package var anyBody: Request.AnyBody { .raiseVersion(self) }
+    @inlinable public static var kind: RequestKind { .raiseVersion }
+    @inlinable public var body: Request.Body { .raiseVersion(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -13,9 +13,9 @@ public struct RaiseVersionResponse: Hashable, Sendable {
     }
 }
 
-extension RaiseVersionResponse: WireMessage, AnyResponseMessage {
+extension RaiseVersionResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "RaiseVersionResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .raiseVersion }
+    @inlinable public static var kind: ResponseKind { .raiseVersion }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

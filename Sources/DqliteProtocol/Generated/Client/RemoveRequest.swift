@@ -13,13 +13,11 @@ public struct RemoveRequest: Hashable, Sendable {
     }
 }
 
-extension RemoveRequest: RequestWithResponse, AnyRequestWithResponse {
+extension RemoveRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "RemoveRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .remove }
-    @inlinable package static var anyKind: AnyRequestKind { .remove }
     @inlinable public var body: Request.Body { .remove(self) }
-    @inlinable package var anyBody: Request.AnyBody { .remove(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -18,11 +18,11 @@ public struct ReplayRequest: Hashable, Sendable {
     }
 }
 
-extension ReplayRequest: WireMessage, AnyRequestWithResponse {
+extension ReplayRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ReplayRequest" }
     public typealias Response = ResultResponse
-    @inlinable package static var anyKind: AnyRequestKind { .replay }
-    @inlinable package var anyBody: Request.AnyBody { .replay(self) }
+    @inlinable public static var kind: RequestKind { .replay }
+    @inlinable public var body: Request.Body { .replay(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -19,11 +19,11 @@ public struct ResolveRequest: Hashable, Sendable {
     }
 }
 
-extension ResolveRequest: WireMessage, AnyRequestWithResponse {
+extension ResolveRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ResolveRequest" }
     public typealias Response = ResultResponse
-    @inlinable package static var anyKind: AnyRequestKind { .resolve }
-    @inlinable package var anyBody: Request.AnyBody { .resolve(self) }
+    @inlinable public static var kind: RequestKind { .resolve }
+    @inlinable public var body: Request.Body { .resolve(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { true }

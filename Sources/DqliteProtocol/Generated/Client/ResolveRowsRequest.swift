@@ -13,11 +13,11 @@ public struct ResolveRowsRequest: Hashable, Sendable {
     }
 }
 
-extension ResolveRowsRequest: WireMessage, AnyRequestWithResponse {
+extension ResolveRowsRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ResolveRowsRequest" }
     public typealias Response = RowsResponse
-    @inlinable package static var anyKind: AnyRequestKind { .resolveRows }
-    @inlinable package var anyBody: Request.AnyBody { .resolveRows(self) }
+    @inlinable public static var kind: RequestKind { .resolveRows }
+    @inlinable public var body: Request.Body { .resolveRows(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { true }

@@ -10,19 +10,19 @@ public struct ResultResponse: Hashable, Sendable {
     /// The result of `sqlite3_changes`.
     public var rowsAffected: UInt64
     /// If the request has set `wants_end`.
-    public var end: StatementEnd? = nil
+    public var end: StatementEnd?
 
     @inlinable
-    public init(lastInsertRowID: Int64 = 0, rowsAffected: UInt64 = 0) {
+    public init(lastInsertRowID: Int64 = 0, rowsAffected: UInt64 = 0, end: StatementEnd? = nil) {
         self.lastInsertRowID = lastInsertRowID
         self.rowsAffected = rowsAffected
+        self.end = end
     }
 }
 
-extension ResultResponse: ResponseMessage, AnyResponseMessage {
+extension ResultResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ResultResponse" }
     @inlinable public static var kind: ResponseKind { .result }
-    @inlinable package static var anyKind: AnyResponseKind { .result }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -14,11 +14,11 @@ public struct ResumeSessionRequest: Hashable, Sendable {
     }
 }
 
-extension ResumeSessionRequest: WireMessage, AnyRequestWithResponse {
+extension ResumeSessionRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "ResumeSessionRequest" }
     public typealias Response = EmptyResponse
-    @inlinable package static var anyKind: AnyRequestKind { .resumeSession }
-    @inlinable package var anyBody: Request.AnyBody { .resumeSession(self) }
+    @inlinable public static var kind: RequestKind { .resumeSession }
+    @inlinable public var body: Request.Body { .resumeSession(self) }
     @inlinable public static var needsDatabase: Bool { true }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

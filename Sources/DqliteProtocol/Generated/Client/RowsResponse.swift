@@ -17,26 +17,35 @@ public struct RowsResponse: Hashable, Sendable {
     public var more: Bool
     /// The declared type of each column, if the request has set `wants_declared_types`. It is empty for a column
     /// without one, such as an expression. The first part contains this field, before the values.
-    public var declaredTypes: [String] = []
+    public var declaredTypes: [String]
     /// In the last part, if the request has set `wants_end`. A batch has none, and nor has a read outside of
     /// transactions, unless it has changed the SessionState.
-    public var end: StatementEnd? = nil
+    public var end: StatementEnd?
     /// In the last part, if the request has set `wants_digest`: 32 bytes that identify the columns and all rows in
     /// order.
-    public var digest: [UInt8] = []
+    public var digest: [UInt8]
 
     @inlinable
-    public init(columns: [String] = [], values: [Value] = [], more: Bool = false) {
+    public init(
+        columns: [String] = [],
+        values: [Value] = [],
+        more: Bool = false,
+        declaredTypes: [String] = [],
+        end: StatementEnd? = nil,
+        digest: [UInt8] = []
+    ) {
         self.columns = columns
         self.values = values
         self.more = more
+        self.declaredTypes = declaredTypes
+        self.end = end
+        self.digest = digest
     }
 }
 
-extension RowsResponse: ResponseMessage, AnyResponseMessage {
+extension RowsResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "RowsResponse" }
     @inlinable public static var kind: ResponseKind { .rows }
-    @inlinable package static var anyKind: AnyResponseKind { .rows }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -16,10 +16,9 @@ public struct ServerResponse: Hashable, Sendable {
     }
 }
 
-extension ServerResponse: ResponseMessage, AnyResponseMessage {
+extension ServerResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ServerResponse" }
     @inlinable public static var kind: ResponseKind { .server }
-    @inlinable package static var anyKind: AnyResponseKind { .server }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -7,18 +7,6 @@ public import DqliteWire
 public struct ServersResponse: Hashable, Sendable {
     /// The servers, in the order of the cluster configuration.
     public var servers: [Server]
-    /// Deprecated. For `raise_version`: the version of the cluster. Zero if the node is too old to raise it.
-    public var version: UInt64 = 0
-    /// Deprecated. For `reports_copy`: one report, or none if the node is too old for it.
-    public var copies: [CopyReport] = []
-    /// Deprecated. For `lists_databases`: whether the node is new enough for it.
-    public var listsDatabases: Bool = false
-    /// Deprecated. For `lists_databases`: the names.
-    public var databases: [String] = []
-    /// Deprecated. For `reports_status`: one report, or none if the node is too old for it.
-    public var reports: [NodeReport] = []
-    /// Deprecated. For `uploads`: whether the node is new enough for it.
-    public var acceptsUpload: Bool = false
 
     @inlinable
     public init(servers: [Server] = []) {
@@ -26,10 +14,9 @@ public struct ServersResponse: Hashable, Sendable {
     }
 }
 
-extension ServersResponse: ResponseMessage, AnyResponseMessage {
+extension ServersResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "ServersResponse" }
     @inlinable public static var kind: ResponseKind { .servers }
-    @inlinable package static var anyKind: AnyResponseKind { .servers }
     @inlinable public static var revisionIsInHeader: Bool { false }
 }
 
@@ -41,24 +28,6 @@ extension ServersResponse: DqliteMessage {
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
         var size = 8
-        if self.version != 0 {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.version")
-        }
-        if !self.copies.isEmpty {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.copies")
-        }
-        if self.listsDatabases {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.listsDatabases")
-        }
-        if !self.databases.isEmpty {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.databases")
-        }
-        if !self.reports.isEmpty {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.reports")
-        }
-        if self.acceptsUpload {
-            throw WireEncodingError(.protobufOnly, field: "ServersResponse.acceptsUpload")
-        }
         for element in self.servers { size &+= try element.dqliteEncodedSize(revision: revision) }
         return size
     }
@@ -75,24 +44,12 @@ extension ServersResponse: DqliteMessage {
         self.servers = []
         self.servers.reserveCapacity(serversCount)
         for _ in 0..<serversCount { self.servers.append(try Server(dqlite: &reader, revision: revision)) }
-        self.version = 0
-        self.copies = []
-        self.listsDatabases = false
-        self.databases = []
-        self.reports = []
-        self.acceptsUpload = false
     }
 
     @inlinable
     public func reduced(to revision: UInt8) -> Self {
         var message = self
         message.servers = message.servers.map { $0.reduced(to: revision) }
-        message.version = 0
-        message.copies = []
-        message.listsDatabases = false
-        message.databases = []
-        message.reports = []
-        message.acceptsUpload = false
         return message
     }
 }
@@ -104,24 +61,12 @@ extension ServersResponse: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         for element in self.servers { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
-        if self.version != 0 { size &+= 1 &+ varintSize(self.version) }
-        for element in self.copies { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
-        if self.listsDatabases { size &+= 2 }
-        for element in self.databases { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
-        for element in self.reports { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
-        if self.acceptsUpload { size &+= 2 }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         for element in self.servers { writer.message(element, key: ProtobufKey.servers) }
-        if self.version != 0 { writer.varint(self.version, key: ProtobufKey.version) }
-        for element in self.copies { writer.message(element, key: ProtobufKey.copies) }
-        if self.listsDatabases { writer.varint(1, key: ProtobufKey.listsDatabases) }
-        for element in self.databases { writer.string(element, key: ProtobufKey.databases) }
-        for element in self.reports { writer.message(element, key: ProtobufKey.reports) }
-        if self.acceptsUpload { writer.varint(1, key: ProtobufKey.acceptsUpload) }
     }
 
     @inlinable
@@ -132,18 +77,6 @@ extension ServersResponse: ProtobufMessage {
             case ProtobufKey.servers:
                 reader.reserveCapacity(of: &self.servers, key: key)
                 self.servers.append(try reader.nestedMessage())
-            case ProtobufKey.version: self.version = try reader.varint()
-            case ProtobufKey.copies:
-                reader.reserveCapacity(of: &self.copies, key: key)
-                self.copies.append(try reader.nestedMessage())
-            case ProtobufKey.listsDatabases: self.listsDatabases = try reader.varint() != 0
-            case ProtobufKey.databases:
-                reader.reserveCapacity(of: &self.databases, key: key)
-                self.databases.append(try reader.string())
-            case ProtobufKey.reports:
-                reader.reserveCapacity(of: &self.reports, key: key)
-                self.reports.append(try reader.nestedMessage())
-            case ProtobufKey.acceptsUpload: self.acceptsUpload = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -154,11 +87,5 @@ extension ServersResponse {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var servers: UInt32 { 10 }
-        @inlinable public static var version: UInt32 { 16 }
-        @inlinable public static var copies: UInt32 { 26 }
-        @inlinable public static var listsDatabases: UInt32 { 32 }
-        @inlinable public static var databases: UInt32 { 42 }
-        @inlinable public static var reports: UInt32 { 50 }
-        @inlinable public static var acceptsUpload: UInt32 { 56 }
     }
 }

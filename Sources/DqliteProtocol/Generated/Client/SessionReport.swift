@@ -28,9 +28,8 @@ public struct SessionReport: Hashable, Sendable {
     public var awaitsWriteLock: Bool
     /// Milliseconds for which the session has held the lock, or has waited for it.
     public var lockAgeMilliseconds: UInt64
-    /// Milliseconds since the open transaction began, at least 1. Zero without one, or if the node is too old to send
-    /// it.
-    public var transactionAgeMilliseconds: UInt64 = 0
+    /// Milliseconds since the open transaction began, at least 1. Zero without one.
+    public var transactionAgeMilliseconds: UInt64
 
     @inlinable
     public init(
@@ -45,7 +44,8 @@ public struct SessionReport: Hashable, Sendable {
         inTransaction: Bool = false,
         holdsWriteLock: Bool = false,
         awaitsWriteLock: Bool = false,
-        lockAgeMilliseconds: UInt64 = 0
+        lockAgeMilliseconds: UInt64 = 0,
+        transactionAgeMilliseconds: UInt64 = 0
     ) {
         self.number = number
         self.clientName = clientName
@@ -59,6 +59,7 @@ public struct SessionReport: Hashable, Sendable {
         self.holdsWriteLock = holdsWriteLock
         self.awaitsWriteLock = awaitsWriteLock
         self.lockAgeMilliseconds = lockAgeMilliseconds
+        self.transactionAgeMilliseconds = transactionAgeMilliseconds
     }
 }
 

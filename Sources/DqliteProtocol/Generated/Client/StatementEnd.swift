@@ -15,7 +15,7 @@ public struct StatementEnd: Hashable, Sendable {
     /// The result of `sqlite3_changes`.
     public var rowsAffected: UInt64
     /// If the request has set `wants_session_state`.
-    public var session: SessionState? = nil
+    public var session: SessionState?
 
     @inlinable
     public init(
@@ -23,13 +23,15 @@ public struct StatementEnd: Hashable, Sendable {
         hasCommitted: Bool = false,
         changesRows: Bool = false,
         lastInsertRowID: Int64 = 0,
-        rowsAffected: UInt64 = 0
+        rowsAffected: UInt64 = 0,
+        session: SessionState? = nil
     ) {
         self.inTransaction = inTransaction
         self.hasCommitted = hasCommitted
         self.changesRows = changesRows
         self.lastInsertRowID = lastInsertRowID
         self.rowsAffected = rowsAffected
+        self.session = session
     }
 }
 

@@ -14,21 +14,27 @@ public struct StatementResponse: Hashable, Sendable {
     /// of `sql`, as it always is in the protobuf encoding.
     public var tailOffset: UInt64
     /// If the request has set `wants_end` and `wants_session_state`. A PRAGMA can take effect while it is prepared.
-    public var end: StatementEnd? = nil
+    public var end: StatementEnd?
 
     @inlinable
-    public init(databaseID: UInt32 = 0, statementID: UInt32 = 0, parameterCount: UInt64 = 0, tailOffset: UInt64 = 0) {
+    public init(
+        databaseID: UInt32 = 0,
+        statementID: UInt32 = 0,
+        parameterCount: UInt64 = 0,
+        tailOffset: UInt64 = 0,
+        end: StatementEnd? = nil
+    ) {
         self.databaseID = databaseID
         self.statementID = statementID
         self.parameterCount = parameterCount
         self.tailOffset = tailOffset
+        self.end = end
     }
 }
 
-extension StatementResponse: ResponseMessage, AnyResponseMessage {
+extension StatementResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "StatementResponse" }
     @inlinable public static var kind: ResponseKind { .statement }
-    @inlinable package static var anyKind: AnyResponseKind { .statement }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

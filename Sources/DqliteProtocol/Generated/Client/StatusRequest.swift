@@ -8,11 +8,11 @@ public struct StatusRequest: Hashable, Sendable {
     public init() {}
 }
 
-extension StatusRequest: WireMessage, AnyRequestWithResponse {
+extension StatusRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "StatusRequest" }
     public typealias Response = StatusResponse
-    @inlinable package static var anyKind: AnyRequestKind { .status }
-    @inlinable package var anyBody: Request.AnyBody { .status(self) }
+    @inlinable public static var kind: RequestKind { .status }
+    @inlinable public var body: Request.Body { .status(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

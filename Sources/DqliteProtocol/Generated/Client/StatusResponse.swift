@@ -13,9 +13,9 @@ public struct StatusResponse: Hashable, Sendable {
     }
 }
 
-extension StatusResponse: WireMessage, AnyResponseMessage {
+extension StatusResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "StatusResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .status }
+    @inlinable public static var kind: ResponseKind { .status }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

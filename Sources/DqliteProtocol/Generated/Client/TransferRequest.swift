@@ -13,13 +13,11 @@ public struct TransferRequest: Hashable, Sendable {
     }
 }
 
-extension TransferRequest: RequestWithResponse, AnyRequestWithResponse {
+extension TransferRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "TransferRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .transfer }
-    @inlinable package static var anyKind: AnyRequestKind { .transfer }
     @inlinable public var body: Request.Body { .transfer(self) }
-    @inlinable package var anyBody: Request.AnyBody { .transfer(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -31,9 +31,9 @@ public struct TurnResponse: Hashable, Sendable {
     }
 }
 
-extension TurnResponse: WireMessage, AnyResponseMessage {
+extension TurnResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "TurnResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .turn }
+    @inlinable public static var kind: ResponseKind { .turn }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

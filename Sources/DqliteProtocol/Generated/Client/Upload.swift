@@ -20,7 +20,7 @@ public struct Upload: Hashable, Sendable {
     /// replicated still succeeds.
     public var cancels: Bool
     /// Whether to rebuild indexes that do not match their tables, even if the file may be damaged.
-    public var reindexes: Bool = false
+    public var reindexes: Bool
 
     @inlinable
     public init(
@@ -30,7 +30,8 @@ public struct Upload: Hashable, Sendable {
         offset: UInt64 = 0,
         content: [UInt8] = [],
         replaces: Bool = false,
-        cancels: Bool = false
+        cancels: Bool = false,
+        reindexes: Bool = false
     ) {
         self.name = name
         self.fileID = fileID
@@ -39,6 +40,7 @@ public struct Upload: Hashable, Sendable {
         self.content = content
         self.replaces = replaces
         self.cancels = cancels
+        self.reindexes = reindexes
     }
 }
 

@@ -14,11 +14,11 @@ public struct UploadRequest: Hashable, Sendable {
     }
 }
 
-extension UploadRequest: WireMessage, AnyRequestWithResponse {
+extension UploadRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "UploadRequest" }
     public typealias Response = EmptyResponse
-    @inlinable package static var anyKind: AnyRequestKind { .upload }
-    @inlinable package var anyBody: Request.AnyBody { .upload(self) }
+    @inlinable public static var kind: RequestKind { .upload }
+    @inlinable public var body: Request.Body { .upload(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { true }
     @inlinable public static var canBeInterrupted: Bool { false }

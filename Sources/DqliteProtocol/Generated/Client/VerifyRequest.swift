@@ -16,11 +16,11 @@ public struct VerifyRequest: Hashable, Sendable {
     }
 }
 
-extension VerifyRequest: WireMessage, AnyRequestWithResponse {
+extension VerifyRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "VerifyRequest" }
     public typealias Response = VerifyResponse
-    @inlinable package static var anyKind: AnyRequestKind { .verify }
-    @inlinable package var anyBody: Request.AnyBody { .verify(self) }
+    @inlinable public static var kind: RequestKind { .verify }
+    @inlinable public var body: Request.Body { .verify(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

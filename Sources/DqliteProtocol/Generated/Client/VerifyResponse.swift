@@ -16,9 +16,9 @@ public struct VerifyResponse: Hashable, Sendable {
     }
 }
 
-extension VerifyResponse: WireMessage, AnyResponseMessage {
+extension VerifyResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "VerifyResponse" }
-    @inlinable package static var anyKind: AnyResponseKind { .verify }
+    @inlinable public static var kind: ResponseKind { .verify }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -13,13 +13,11 @@ public struct WeightRequest: Hashable, Sendable {
     }
 }
 
-extension WeightRequest: RequestWithResponse, AnyRequestWithResponse {
+extension WeightRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "WeightRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .weight }
-    @inlinable package static var anyKind: AnyRequestKind { .weight }
     @inlinable public var body: Request.Body { .weight(self) }
-    @inlinable package var anyBody: Request.AnyBody { .weight(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -14,10 +14,9 @@ public struct WelcomeResponse: Hashable, Sendable {
     }
 }
 
-extension WelcomeResponse: ResponseMessage, AnyResponseMessage {
+extension WelcomeResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "WelcomeResponse" }
     @inlinable public static var kind: ResponseKind { .welcome }
-    @inlinable package static var anyKind: AnyResponseKind { .welcome }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// Asks for a checkpoint. Only C dqlite has used this command. A node cannot apply it, and stops. Each node schedules
 /// its own checkpoints.
-public struct CheckpointCommand: Hashable, Sendable {
+@usableFromInline package struct CheckpointCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The pages that one or more transactions changed.
-public struct FramesCommand: Hashable, Sendable {
+@usableFromInline package struct FramesCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String
     /// Always zero.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Announces a database. Only C dqlite has used this command. A node cannot apply it, and stops.
-public struct OpenCommand: Hashable, Sendable {
+@usableFromInline package struct OpenCommand: Hashable, Sendable {
     /// Name of the database.
     public var name: String
 

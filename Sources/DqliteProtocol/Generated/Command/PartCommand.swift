@@ -5,7 +5,7 @@ public import DqliteWire
 /// One of several entries with the pages of a large batch of transactions. No page has an effect before the last part.
 /// A barrier discards the unfinished parts of all databases. Any command that begins a batch discards those of its
 /// database, and so does a part without pages. Only a cluster with version 3 uses this command.
-public struct PartCommand: Hashable, Sendable {
+@usableFromInline package struct PartCommand: Hashable, Sendable {
     /// The position of the part in its batch, starting at zero.
     public var position: UInt64
     /// The number of parts in the batch. The last one contains page 1, if the batch changes it.

@@ -4,17 +4,9 @@ public import DqliteWire
 
 /// Records that an exactly-once write is committed. It contains the response, unless that was too large or not known
 /// yet.
-public struct Receipt: Hashable, Sendable {
+@usableFromInline package struct Receipt: Hashable, Sendable {
     /// The response, if it is a single message.
     public enum Response: Hashable, Sendable {
-        /// The request has succeeded.
-        case result(ResultResponse)
-        /// The request has failed after it had committed something.
-        case failure(FailureResponse)
-    }
-
-    /// All members of `response`.
-    @usableFromInline package enum AnyResponse: Hashable, Sendable {
         /// The request has succeeded.
         case result(ResultResponse)
         /// The request has failed after it had committed something.
@@ -28,7 +20,7 @@ public struct Receipt: Hashable, Sendable {
     /// The response, if it consists of rows. Each element is the body of a RowsResponse.
     public var rows: [[UInt8]]
     /// The response, if it is a single message.
-    @usableFromInline package var anyResponse: AnyResponse?
+    public var response: Response?
 
     @inlinable
     public init(session: UInt64 = 0, sequence: UInt64 = 0, rows: [[UInt8]] = [], response: Response? = nil) {
@@ -52,7 +44,7 @@ extension Receipt: ProtobufMessage {
         if self.session != 0 { size &+= 1 &+ varintSize(self.session) }
         if self.sequence != 0 { size &+= 1 &+ varintSize(self.sequence) }
         for element in self.rows { size &+= 1 &+ lengthDelimitedSize(element.count) }
-        size &+= self.anyResponse?.protobufFieldSize ?? 0
+        size &+= self.response?.protobufFieldSize ?? 0
         return size
     }
 
@@ -61,7 +53,7 @@ extension Receipt: ProtobufMessage {
         if self.session != 0 { writer.varint(self.session, key: ProtobufKey.session) }
         if self.sequence != 0 { writer.varint(self.sequence, key: ProtobufKey.sequence) }
         for element in self.rows { writer.bytes(element, key: ProtobufKey.rows) }
-        self.anyResponse?.encodeProtobufField(into: &writer)
+        self.response?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -75,8 +67,8 @@ extension Receipt: ProtobufMessage {
                 reader.reserveCapacity(of: &self.rows, key: key)
                 self.rows.append([UInt8](try reader.bytes()))
             default:
-                if let member = try AnyResponse(protobuf: &reader, key: key, after: self.anyResponse) {
-                    self.anyResponse = member
+                if let member = try Response(protobuf: &reader, key: key, after: self.response) {
+                    self.response = member
                 } else {
                     try reader.skip(key)
                 }
@@ -96,40 +88,7 @@ extension Receipt {
     }
 }
 
-extension Receipt {
-    /// The response, if it is a single message.
-    ///
-    /// This is `nil` for a member that has a property of its own.
-    @inlinable
-    public var response: Response? {
-        get {
-            switch self.anyResponse {
-            case .result(let value)?: .result(value)
-            case .failure(let value)?: .failure(value)
-            default: nil
-            }
-        }
-        set {
-            switch newValue {
-            case .result(let value)?: self.anyResponse = .result(value)
-            case .failure(let value)?: self.anyResponse = .failure(value)
-            case nil: self.anyResponse = nil
-            }
-        }
-    }
-}
-
 extension Receipt.Response {
-    /// The message.
-    public var message: any ProtobufMessage {
-        switch self {
-        case .result(let value): value
-        case .failure(let value): value
-        }
-    }
-}
-
-extension Receipt.AnyResponse {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {

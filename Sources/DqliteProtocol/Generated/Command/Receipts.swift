@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The receipts in a WritesCommand.
-public struct Receipts: Hashable, Sendable {
+@usableFromInline package struct Receipts: Hashable, Sendable {
     /// The receipts, in the order of their transactions. A request with several statements can have several. Its last
     /// receipt counts.
     public var receipts: [Receipt]

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Discards pages of an unfinished transaction. Only C dqlite has used this command. A node cannot apply it, and stops.
-public struct UndoCommand: Hashable, Sendable {
+@usableFromInline package struct UndoCommand: Hashable, Sendable {
     /// Number of the transaction.
     public var transactionID: UInt64
 

@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// The pages that one or more transactions changed, and the receipts of those that are exactly-once writes. Only a
 /// cluster with version 3 uses this command.
-public struct WritesCommand: Hashable, Sendable {
+@usableFromInline package struct WritesCommand: Hashable, Sendable {
     /// A Receipts message in the protobuf encoding.
     public var receipts: [UInt8]
     /// A FramesCommand, including its first 8 bytes.

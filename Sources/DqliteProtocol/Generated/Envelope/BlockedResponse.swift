@@ -14,10 +14,9 @@ public struct BlockedResponse: Hashable, Sendable {
     }
 }
 
-extension BlockedResponse: ResponseMessage, AnyResponseMessage {
+extension BlockedResponse: ResponseMessage {
     @inlinable public static var messageName: StaticString { "BlockedResponse" }
     @inlinable public static var kind: ResponseKind { .blocked }
-    @inlinable package static var anyKind: AnyResponseKind { .blocked }
     @inlinable public static var revisionIsInHeader: Bool { true }
 }
 

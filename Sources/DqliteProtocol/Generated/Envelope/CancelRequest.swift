@@ -13,12 +13,10 @@ public struct CancelRequest: Hashable, Sendable {
     }
 }
 
-extension CancelRequest: RequestMessage, AnyRequestMessage {
+extension CancelRequest: RequestMessage {
     @inlinable public static var messageName: StaticString { "CancelRequest" }
     @inlinable public static var kind: RequestKind { .cancel }
-    @inlinable package static var anyKind: AnyRequestKind { .cancel }
     @inlinable public var body: Request.Body { .cancel(self) }
-    @inlinable package var anyBody: Request.AnyBody { .cancel(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

@@ -8,13 +8,11 @@ public struct CloseSessionRequest: Hashable, Sendable {
     public init() {}
 }
 
-extension CloseSessionRequest: RequestWithResponse, AnyRequestWithResponse {
+extension CloseSessionRequest: RequestWithResponse {
     @inlinable public static var messageName: StaticString { "CloseSessionRequest" }
     public typealias Response = EmptyResponse
     @inlinable public static var kind: RequestKind { .closeSession }
-    @inlinable package static var anyKind: AnyRequestKind { .closeSession }
     @inlinable public var body: Request.Body { .closeSession(self) }
-    @inlinable package var anyBody: Request.AnyBody { .closeSession(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

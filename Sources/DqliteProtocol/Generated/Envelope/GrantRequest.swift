@@ -17,12 +17,10 @@ public struct GrantRequest: Hashable, Sendable {
     }
 }
 
-extension GrantRequest: RequestMessage, AnyRequestMessage {
+extension GrantRequest: RequestMessage {
     @inlinable public static var messageName: StaticString { "GrantRequest" }
     @inlinable public static var kind: RequestKind { .grant }
-    @inlinable package static var anyKind: AnyRequestKind { .grant }
     @inlinable public var body: Request.Body { .grant(self) }
-    @inlinable package var anyBody: Request.AnyBody { .grant(self) }
     @inlinable public static var needsDatabase: Bool { false }
     @inlinable public static var mayWrite: Bool { false }
     @inlinable public static var canBeInterrupted: Bool { false }

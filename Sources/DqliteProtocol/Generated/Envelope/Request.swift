@@ -16,8 +16,6 @@ public struct Request: Hashable, Sendable {
         case grant(GrantRequest)
         /// Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
         case closeSession(CloseSessionRequest)
-        /// Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
-        case batch(BatchRequest)
         /// Asks a node for the leader of the cluster. Every node accepts this request.
         case leader(LeaderRequest)
         /// Identifies the client. This request is optional, and swift-dqlite nodes ignore the ID.
@@ -57,10 +55,6 @@ public struct Request: Hashable, Sendable {
         /// Asks for the files of a database, in a form that SQLite can open.
         case dump(DumpRequest)
         /// Asks for the servers of the cluster.
-        ///
-        /// The other fields than `format` select operations that now have their own requests. They are deprecated, and
-        /// only for nodes that reject those as unknown. A request may select one operation, and needs the right of that
-        /// operation.
         case cluster(ClusterRequest)
         /// Transfers leadership to another voter. Send this request to the leader.
         case transfer(TransferRequest)
@@ -70,72 +64,7 @@ public struct Request: Hashable, Sendable {
         case weight(WeightRequest)
         /// Deletes a database on all nodes. Send this request to the leader. Sessions that use the database find it
         /// empty from then on, and their open transactions can no longer write.
-        case deleteDatabase(DeleteDatabaseRequest)
-    }
-
-    /// All members of `body`.
-    @usableFromInline package enum AnyBody: Hashable, Sendable {
-        /// Cancels another request. There is no response to this message, only to the canceled request.
-        case cancel(CancelRequest)
-        /// Allows the node to send more of a result. There is no response.
-        case grant(GrantRequest)
-        /// Ends a session: rolls back its transaction and releases its statements. The response is EmptyResponse.
-        case closeSession(CloseSessionRequest)
-        /// Reserved. Nodes respond with Failure 1. Use AtomicBatchRequest.
-        case batch(BatchRequest)
-        /// Asks a node for the leader of the cluster. Every node accepts this request.
-        case leader(LeaderRequest)
-        /// Identifies the client. This request is optional, and swift-dqlite nodes ignore the ID.
-        case client(ClientRequest)
-        /// Tells the node that the client is alive. Nodes do not need this request, because they watch the connection
-        /// itself.
-        case heartbeat(HeartbeatRequest)
-        /// Opens a database for the connection or, in the protobuf encoding, for the session. Opening a database does
-        /// not create it. The first committed transaction does.
-        case open(OpenRequest)
-        /// Prepares a statement. In revision 0 and in the protobuf encoding, the node rejects SQL text that continues
-        /// after the first statement. In revision 1, it returns the offset of the remaining text.
-        case prepare(PrepareRequest)
-        /// Runs a prepared statement without returning rows. If the statement yields rows, they are discarded.
-        case exec(ExecRequest)
-        /// Runs a prepared statement and returns its rows.
-        case query(QueryRequest)
-        /// Releases a prepared statement. The node may reuse its ID.
-        case finalize(FinalizeRequest)
-        /// Runs one or more SQL statements without returning rows. Unless a transaction is open, each statement is
-        /// committed separately. The first error ends the request, and the statements before it keep their effect.
-        case execSQL(ExecSQLRequest)
-        /// Runs one SQL statement and returns its rows.
-        case querySQL(QuerySQLRequest)
-        /// Interrupts the statement that is running on this connection or, in the protobuf encoding, in this session.
-        case interrupt(InterruptRequest)
-        /// Turns the connection into a stream of messages between nodes (see raft.proto). The stream goes in one
-        /// direction only, from the sender to the receiver.
-        case connect(ConnectRequest)
-        /// Adds a server to the cluster as a spare. Send this request to the leader.
-        case add(AddRequest)
-        /// Changes the role of a server. Send this request to the leader. Without `role`, this is the older Promote
-        /// request, which makes the server a voter.
-        case assign(AssignRequest)
-        /// Removes a server from the cluster. Send this request to the leader.
-        case remove(RemoveRequest)
-        /// Asks for the files of a database, in a form that SQLite can open.
-        case dump(DumpRequest)
-        /// Asks for the servers of the cluster.
-        ///
-        /// The other fields than `format` select operations that now have their own requests. They are deprecated, and
-        /// only for nodes that reject those as unknown. A request may select one operation, and needs the right of that
-        /// operation.
-        case cluster(ClusterRequest)
-        /// Transfers leadership to another voter. Send this request to the leader.
-        case transfer(TransferRequest)
-        /// Asks a node for its failure domain and weight.
-        case describe(DescribeRequest)
-        /// Sets the weight of the node that receives the request.
-        case weight(WeightRequest)
-        /// Deletes a database on all nodes. Send this request to the leader. Sessions that use the database find it
-        /// empty from then on, and their open transactions can no longer write.
-        case deleteDatabase(DeleteDatabaseRequest)
+        indirect case deleteDatabase(DeleteDatabaseRequest)
         /// Asks a node for its state. Any node responds, even without a leader.
         case status(StatusRequest)
         /// Asks a node for the digests of its own databases. Any node responds.
@@ -219,37 +148,30 @@ public struct Request: Hashable, Sendable {
     public var inTransaction: Bool
     /// For a statement in session 0: its database, if that is not the one that session 0 has opened. With
     /// FEATURE_NAMED_SESSIONS, the statements of another session can name its database instead of opening it.
-    public var database: String = ""
-    /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
-    /// `after` and the exactly-once numbers of the envelope.
-    public var resolveAfter: UInt64 = 0
-    /// Ignored.
-    public var exactlyOnceAcknowledged: UInt64
+    public var database: String
     /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
     /// the write lock, the node closes the connection.
-    public var sendsHeartbeats: Bool = false
+    public var sendsHeartbeats: Bool
     /// Asks for `declared_types` in the result of a query.
-    public var wantsDeclaredTypes: Bool = false
+    public var wantsDeclaredTypes: Bool
     /// Asks for `commit_index` in the responses to a statement.
-    public var wantsCommitIndex: Bool = false
+    public var wantsCommitIndex: Bool
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
     /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
-    public var holdsSnapshot: Bool = false
-    /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
-    public var awaitsChange: Bool = false
+    public var holdsSnapshot: Bool
     /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
     /// ROLLBACK, has succeeded or failed with Failure 1.
-    public var acceptsEarlyResponse: Bool = false
-    /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
-    public var wantsEnd: Bool = false
-    /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
-    public var wantsDigest: Bool = false
+    public var acceptsEarlyResponse: Bool
+    /// Asks for the field `end` in the last response to a statement.
+    public var wantsEnd: Bool
+    /// Asks for `digest` in the result of a query with `holds_snapshot`.
+    public var wantsDigest: Bool
     /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
-    public var wantsSessionState: Bool = false
+    public var wantsSessionState: Bool
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
-    @usableFromInline package var anyBody: AnyBody?
+    public var body: Body?
 
     @inlinable
     public init(
@@ -263,7 +185,15 @@ public struct Request: Hashable, Sendable {
         exactlyOnceSession: UInt64 = 0,
         exactlyOnceSequence: UInt64 = 0,
         inTransaction: Bool = false,
-        exactlyOnceAcknowledged: UInt64 = 0,
+        database: String = "",
+        sendsHeartbeats: Bool = false,
+        wantsDeclaredTypes: Bool = false,
+        wantsCommitIndex: Bool = false,
+        holdsSnapshot: Bool = false,
+        acceptsEarlyResponse: Bool = false,
+        wantsEnd: Bool = false,
+        wantsDigest: Bool = false,
+        wantsSessionState: Bool = false,
         body: Body? = nil
     ) {
         self.requestID = requestID
@@ -276,7 +206,15 @@ public struct Request: Hashable, Sendable {
         self.exactlyOnceSession = exactlyOnceSession
         self.exactlyOnceSequence = exactlyOnceSequence
         self.inTransaction = inTransaction
-        self.exactlyOnceAcknowledged = exactlyOnceAcknowledged
+        self.database = database
+        self.sendsHeartbeats = sendsHeartbeats
+        self.wantsDeclaredTypes = wantsDeclaredTypes
+        self.wantsCommitIndex = wantsCommitIndex
+        self.holdsSnapshot = holdsSnapshot
+        self.acceptsEarlyResponse = acceptsEarlyResponse
+        self.wantsEnd = wantsEnd
+        self.wantsDigest = wantsDigest
+        self.wantsSessionState = wantsSessionState
         self.body = body
     }
 }
@@ -302,18 +240,15 @@ extension Request: ProtobufMessage {
         if self.exactlyOnceSequence != 0 { size &+= 1 &+ varintSize(self.exactlyOnceSequence) }
         if self.inTransaction { size &+= 2 }
         if !self.database.isEmpty { size &+= 2 &+ lengthDelimitedSize(self.database.utf8.count) }
-        if self.resolveAfter != 0 { size &+= 2 &+ varintSize(self.resolveAfter) }
-        if self.exactlyOnceAcknowledged != 0 { size &+= 2 &+ varintSize(self.exactlyOnceAcknowledged) }
         if self.sendsHeartbeats { size &+= 3 }
         if self.wantsDeclaredTypes { size &+= 3 }
         if self.wantsCommitIndex { size &+= 3 }
         if self.holdsSnapshot { size &+= 3 }
-        if self.awaitsChange { size &+= 3 }
         if self.acceptsEarlyResponse { size &+= 3 }
         if self.wantsEnd { size &+= 3 }
         if self.wantsDigest { size &+= 3 }
         if self.wantsSessionState { size &+= 3 }
-        size &+= self.anyBody?.protobufFieldSize ?? 0
+        size &+= self.body?.protobufFieldSize ?? 0
         return size
     }
 
@@ -338,20 +273,15 @@ extension Request: ProtobufMessage {
         }
         if self.inTransaction { writer.varint(1, key: ProtobufKey.inTransaction) }
         if !self.database.isEmpty { writer.string(self.database, key: ProtobufKey.database) }
-        if self.resolveAfter != 0 { writer.varint(self.resolveAfter, key: ProtobufKey.resolveAfter) }
-        if self.exactlyOnceAcknowledged != 0 {
-            writer.varint(self.exactlyOnceAcknowledged, key: ProtobufKey.exactlyOnceAcknowledged)
-        }
         if self.sendsHeartbeats { writer.varint(1, key: ProtobufKey.sendsHeartbeats) }
         if self.wantsDeclaredTypes { writer.varint(1, key: ProtobufKey.wantsDeclaredTypes) }
         if self.wantsCommitIndex { writer.varint(1, key: ProtobufKey.wantsCommitIndex) }
         if self.holdsSnapshot { writer.varint(1, key: ProtobufKey.holdsSnapshot) }
-        if self.awaitsChange { writer.varint(1, key: ProtobufKey.awaitsChange) }
         if self.acceptsEarlyResponse { writer.varint(1, key: ProtobufKey.acceptsEarlyResponse) }
         if self.wantsEnd { writer.varint(1, key: ProtobufKey.wantsEnd) }
         if self.wantsDigest { writer.varint(1, key: ProtobufKey.wantsDigest) }
         if self.wantsSessionState { writer.varint(1, key: ProtobufKey.wantsSessionState) }
-        self.anyBody?.encodeProtobufField(into: &writer)
+        self.body?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -371,20 +301,17 @@ extension Request: ProtobufMessage {
             case ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
             case ProtobufKey.database: self.database = try reader.string()
-            case ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
-            case ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             case ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
             case ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
             case ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
-            case ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             default:
-                if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
-                    self.anyBody = member
+                if let member = try Body(protobuf: &reader, key: key, after: self.body) {
+                    self.body = member
                 } else {
                     try reader.skip(key)
                 }
@@ -407,13 +334,10 @@ extension Request {
         @inlinable public static var exactlyOnceSequence: UInt32 { 72 }
         @inlinable public static var inTransaction: UInt32 { 112 }
         @inlinable public static var database: UInt32 { 146 }
-        @inlinable public static var resolveAfter: UInt32 { 152 }
-        @inlinable public static var exactlyOnceAcknowledged: UInt32 { 2208 }
         @inlinable public static var sendsHeartbeats: UInt32 { 8000 }
         @inlinable public static var wantsDeclaredTypes: UInt32 { 8008 }
         @inlinable public static var wantsCommitIndex: UInt32 { 8016 }
         @inlinable public static var holdsSnapshot: UInt32 { 8024 }
-        @inlinable public static var awaitsChange: UInt32 { 8032 }
         @inlinable public static var acceptsEarlyResponse: UInt32 { 8040 }
         @inlinable public static var wantsEnd: UInt32 { 8048 }
         @inlinable public static var wantsDigest: UInt32 { 8056 }
@@ -421,7 +345,6 @@ extension Request {
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }
-        @inlinable public static var batch: UInt32 { 106 }
         @inlinable public static var leader: UInt32 { 162 }
         @inlinable public static var client: UInt32 { 170 }
         @inlinable public static var heartbeat: UInt32 { 178 }
@@ -462,335 +385,6 @@ extension Request {
     }
 }
 
-extension Request {
-    /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
-    /// is the number of the request in that encoding plus 20.
-    ///
-    /// This is `nil` for a member that has a property of its own.
-    @inlinable
-    public var body: Body? {
-        get {
-            switch self.anyBody {
-            case .cancel(let value)?: .cancel(value)
-            case .grant(let value)?: .grant(value)
-            case .closeSession(let value)?: .closeSession(value)
-            case .batch(let value)?: .batch(value)
-            case .leader(let value)?: .leader(value)
-            case .client(let value)?: .client(value)
-            case .heartbeat(let value)?: .heartbeat(value)
-            case .open(let value)?: .open(value)
-            case .prepare(let value)?: .prepare(value)
-            case .exec(let value)?: .exec(value)
-            case .query(let value)?: .query(value)
-            case .finalize(let value)?: .finalize(value)
-            case .execSQL(let value)?: .execSQL(value)
-            case .querySQL(let value)?: .querySQL(value)
-            case .interrupt(let value)?: .interrupt(value)
-            case .connect(let value)?: .connect(value)
-            case .add(let value)?: .add(value)
-            case .assign(let value)?: .assign(value)
-            case .remove(let value)?: .remove(value)
-            case .dump(let value)?: .dump(value)
-            case .cluster(let value)?: .cluster(value)
-            case .transfer(let value)?: .transfer(value)
-            case .describe(let value)?: .describe(value)
-            case .weight(let value)?: .weight(value)
-            case .deleteDatabase(let value)?: .deleteDatabase(value)
-            default: nil
-            }
-        }
-        set {
-            switch newValue {
-            case .cancel(let value)?: self.anyBody = .cancel(value)
-            case .grant(let value)?: self.anyBody = .grant(value)
-            case .closeSession(let value)?: self.anyBody = .closeSession(value)
-            case .batch(let value)?: self.anyBody = .batch(value)
-            case .leader(let value)?: self.anyBody = .leader(value)
-            case .client(let value)?: self.anyBody = .client(value)
-            case .heartbeat(let value)?: self.anyBody = .heartbeat(value)
-            case .open(let value)?: self.anyBody = .open(value)
-            case .prepare(let value)?: self.anyBody = .prepare(value)
-            case .exec(let value)?: self.anyBody = .exec(value)
-            case .query(let value)?: self.anyBody = .query(value)
-            case .finalize(let value)?: self.anyBody = .finalize(value)
-            case .execSQL(let value)?: self.anyBody = .execSQL(value)
-            case .querySQL(let value)?: self.anyBody = .querySQL(value)
-            case .interrupt(let value)?: self.anyBody = .interrupt(value)
-            case .connect(let value)?: self.anyBody = .connect(value)
-            case .add(let value)?: self.anyBody = .add(value)
-            case .assign(let value)?: self.anyBody = .assign(value)
-            case .remove(let value)?: self.anyBody = .remove(value)
-            case .dump(let value)?: self.anyBody = .dump(value)
-            case .cluster(let value)?: self.anyBody = .cluster(value)
-            case .transfer(let value)?: self.anyBody = .transfer(value)
-            case .describe(let value)?: self.anyBody = .describe(value)
-            case .weight(let value)?: self.anyBody = .weight(value)
-            case .deleteDatabase(let value)?: self.anyBody = .deleteDatabase(value)
-            case nil: self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks a node for its state. Any node responds, even without a leader.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var status: StatusRequest? {
-        get { if case .status(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.status(newValue)
-            } else if case .status? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks a node for the digests of its own databases. Any node responds.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var verify: VerifyRequest? {
-        get { if case .verify(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.verify(newValue)
-            } else if case .verify? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listDatabases: ListDatabasesRequest? {
-        get { if case .listDatabases(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listDatabases(newValue)
-            } else if case .listDatabases? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks the leader to raise the version of the cluster. The request fails if a member does not respond, or is older
-    /// than the leader.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var raiseVersion: RaiseVersionRequest? {
-        get { if case .raiseVersion(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.raiseVersion(newValue)
-            } else if case .raiseVersion? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Sends a piece of a SQLite file to import. Send the pieces to the leader, each after the response to the previous
-    /// one. The response to the last piece arrives when the import is committed.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var upload: UploadRequest? {
-        get { if case .upload(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.upload(newValue)
-            } else if case .upload? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks the leader for the response to an exactly-once ExecRequest or ExecSQLRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var resolve: ResolveRequest? {
-        get { if case .resolve(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.resolve(newValue)
-            } else if case .resolve? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks the leader for the rows of an exactly-once QueryRequest or QuerySQLRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var resolveRows: ResolveRowsRequest? {
-        get { if case .resolveRows(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.resolveRows(newValue)
-            } else if case .resolveRows? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Closes the session's snapshot, and responds when a commit may have changed what the queries have read from it.
-    /// The request needs a session and READ_CONSISTENCY_STALE.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var awaitChange: AwaitChangeRequest? {
-        get { if case .awaitChange(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.awaitChange(newValue)
-            } else if case .awaitChange? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Runs up to 10,000 statements in one transaction, which holds the write lock unless the client may only read. In
-    /// an open transaction, they run in a savepoint. After an error, none of them has an effect.
-    ///
-    /// The result has one row for each statement, with three columns: the number of rows that the statement has
-    /// changed, the last inserted rowid, and the statement's own rows. These are a BLOB with an encoded RowsResponse,
-    /// or NULL for a statement without columns. ResolveRowsRequest returns the same result. This request requires
-    /// FEATURE_ATOMIC_BATCH.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var atomicBatch: AtomicBatchRequest? {
-        get { if case .atomicBatch(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.atomicBatch(newValue)
-            } else if case .atomicBatch? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks a node for the sessions of its clients. Any node responds.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listSessions: ListSessionsRequest? {
-        get { if case .listSessions(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listSessions(newValue)
-            } else if case .listSessions? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Ends a session of any client of this node. Its statement is interrupted, and its transaction is rolled back.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var endSession: EndSessionRequest? {
-        get { if case .endSession(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.endSession(newValue)
-            } else if case .endSession? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Runs like an AtomicBatchRequest, but first runs queries again in the same transaction. If one of them fails or
-    /// has another digest, the request fails with Failure 1300, and no statement runs. The queries count for the limit
-    /// of statements, but not in the result or in `failed_statement`. Without statements, the request takes no write
-    /// lock.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var optimisticBatch: OptimisticBatchRequest? {
-        get { if case .optimisticBatch(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.optimisticBatch(newValue)
-            } else if case .optimisticBatch? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Asks a node what the statements of its clients have cost. Any node responds.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listCosts: ListCostsRequest? {
-        get { if case .listCosts(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listCosts(newValue)
-            } else if case .listCosts? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Runs BEGIN IMMEDIATE for a transaction whose statements run on the client's own replica first. The next request
-    /// of the session must be a ReplayRequest. Any other one rolls the transaction back, and fails with Failure 516.
-    ///
-    /// When such a transaction gets the write lock, it begins a *turn*: the others of its connection that are waiting
-    /// get the lock directly after it, so the client can run them all without a round trip.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var beginTurn: BeginTurnRequest? {
-        get { if case .beginTurn(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.beginTurn(newValue)
-            } else if case .beginTurn? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Runs the statements that a transaction has run on its client's replica, and then `sql`, like an ExecSQLRequest.
-    /// If a statement has another response than on the replica, the node rolls back instead, and responds with Failure
-    /// 516.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var replay: ReplayRequest? {
-        get { if case .replay(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.replay(newValue)
-            } else if case .replay? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
-    /// values of a lost session. The node refuses this in session 0.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var resumeSession: ResumeSessionRequest? {
-        get { if case .resumeSession(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.resumeSession(newValue)
-            } else if case .resumeSession? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-}
-
 extension Request.Body {
     /// The message.
     public var message: any RequestMessage {
@@ -798,40 +392,6 @@ extension Request.Body {
         case .cancel(let value): value
         case .grant(let value): value
         case .closeSession(let value): value
-        case .batch(let value): value
-        case .leader(let value): value
-        case .client(let value): value
-        case .heartbeat(let value): value
-        case .open(let value): value
-        case .prepare(let value): value
-        case .exec(let value): value
-        case .query(let value): value
-        case .finalize(let value): value
-        case .execSQL(let value): value
-        case .querySQL(let value): value
-        case .interrupt(let value): value
-        case .connect(let value): value
-        case .add(let value): value
-        case .assign(let value): value
-        case .remove(let value): value
-        case .dump(let value): value
-        case .cluster(let value): value
-        case .transfer(let value): value
-        case .describe(let value): value
-        case .weight(let value): value
-        case .deleteDatabase(let value): value
-        }
-    }
-}
-
-extension Request.AnyBody {
-    /// The message.
-    package var message: any AnyRequestMessage {
-        switch self {
-        case .cancel(let value): value
-        case .grant(let value): value
-        case .closeSession(let value): value
-        case .batch(let value): value
         case .leader(let value): value
         case .client(let value): value
         case .heartbeat(let value): value
@@ -878,7 +438,6 @@ extension Request.AnyBody {
         case .cancel: (.connect, nil)
         case .grant: (.connect, nil)
         case .closeSession: (.connect, nil)
-        case .batch: (.connect, nil)
         case .leader: (.connect, nil)
         case .client: (.connect, nil)
         case .heartbeat: (.connect, nil)
@@ -926,7 +485,6 @@ extension Request.AnyBody {
         case .cancel(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .grant(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .closeSession(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
-        case .batch(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .leader(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .client(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .heartbeat(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
@@ -974,7 +532,6 @@ extension Request.AnyBody {
         case .cancel(let value): writer.message(value, key: Request.ProtobufKey.cancel)
         case .grant(let value): writer.message(value, key: Request.ProtobufKey.grant)
         case .closeSession(let value): writer.message(value, key: Request.ProtobufKey.closeSession)
-        case .batch(let value): writer.message(value, key: Request.ProtobufKey.batch)
         case .leader(let value): writer.message(value, key: Request.ProtobufKey.leader)
         case .client(let value): writer.message(value, key: Request.ProtobufKey.client)
         case .heartbeat(let value): writer.message(value, key: Request.ProtobufKey.heartbeat)
@@ -1029,9 +586,6 @@ extension Request.AnyBody {
         case Request.ProtobufKey.closeSession:
             let part: CloseSessionRequest? = if case .closeSession(let value)? = earlier { value } else { nil }
             self = .closeSession(try reader.nestedMessage(after: part))
-        case Request.ProtobufKey.batch:
-            let part: BatchRequest? = if case .batch(let value)? = earlier { value } else { nil }
-            self = .batch(try reader.nestedMessage(after: part))
         case Request.ProtobufKey.leader:
             let part: LeaderRequest? = if case .leader(let value)? = earlier { value } else { nil }
             self = .leader(try reader.nestedMessage(after: part))

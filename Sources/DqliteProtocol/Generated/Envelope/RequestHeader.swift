@@ -34,11 +34,6 @@ public struct RequestHeader: Hashable, Sendable {
     /// For a statement in session 0: its database, if that is not the one that session 0 has opened. With
     /// FEATURE_NAMED_SESSIONS, the statements of another session can name its database instead of opening it.
     public var database: String = ""
-    /// Deprecated. If this is not zero, the statement stands for ResolveRequest or ResolveRowsRequest, with this
-    /// `after` and the exactly-once numbers of the envelope.
-    public var resolveAfter: UInt64 = 0
-    /// Ignored.
-    public var exactlyOnceAcknowledged: UInt64 = 0
     /// The client sends heartbeats until the next request of this session. If they stop while the session has or awaits
     /// the write lock, the node closes the connection.
     public var sendsHeartbeats: Bool = false
@@ -49,25 +44,18 @@ public struct RequestHeader: Hashable, Sendable {
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
     /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
     public var holdsSnapshot: Bool = false
-    /// Deprecated. An ExecSQLRequest with this field stands for AwaitChangeRequest, but gets a ResultResponse.
-    public var awaitsChange: Bool = false
     /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
     /// ROLLBACK, has succeeded or failed with Failure 1.
     public var acceptsEarlyResponse: Bool = false
-    /// Asks for the field `end` in the last response to a statement. Older nodes ignore this.
+    /// Asks for the field `end` in the last response to a statement.
     public var wantsEnd: Bool = false
-    /// Asks for `digest` in the result of a query with `holds_snapshot`. Older nodes ignore this.
+    /// Asks for `digest` in the result of a query with `holds_snapshot`.
     public var wantsDigest: Bool = false
     /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
     public var wantsSessionState: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
-    @usableFromInline package var anyKind: AnyRequestKind?
-    /// The kind of the body, or `nil` if it is none of these kinds.
-    @inlinable public var kind: RequestKind? {
-        get { self.anyKind.flatMap { RequestKind(rawValue: $0.rawValue) } }
-        set { self.anyKind = newValue.flatMap { AnyRequestKind(rawValue: $0.rawValue) } }
-    }
+    public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
     /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
@@ -95,22 +83,19 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.exactlyOnceSequence: self.exactlyOnceSequence = try reader.varint()
             case Request.ProtobufKey.inTransaction: self.inTransaction = try reader.varint() != 0
             case Request.ProtobufKey.database: self.database = try reader.string()
-            case Request.ProtobufKey.resolveAfter: self.resolveAfter = try reader.varint()
-            case Request.ProtobufKey.exactlyOnceAcknowledged: self.exactlyOnceAcknowledged = try reader.varint()
             case Request.ProtobufKey.sendsHeartbeats: self.sendsHeartbeats = try reader.varint() != 0
             case Request.ProtobufKey.wantsDeclaredTypes: self.wantsDeclaredTypes = try reader.varint() != 0
             case Request.ProtobufKey.wantsCommitIndex: self.wantsCommitIndex = try reader.varint() != 0
             case Request.ProtobufKey.holdsSnapshot: self.holdsSnapshot = try reader.varint() != 0
-            case Request.ProtobufKey.awaitsChange: self.awaitsChange = try reader.varint() != 0
             case Request.ProtobufKey.acceptsEarlyResponse: self.acceptsEarlyResponse = try reader.varint() != 0
             case Request.ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case Request.ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case Request.ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             default:
-                if let kind = AnyRequestKind(protobufKey: key) {
+                if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
-                    self.isBodySplit = self.anyKind == kind
-                    self.anyKind = kind
+                    self.isBodySplit = self.kind == kind
+                    self.kind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {
                     if (15...19).contains(key >> 3) { self.unknownCriticalField = key >> 3 }
@@ -123,12 +108,6 @@ public struct RequestHeader: Hashable, Sendable {
     /// Copies the fields of an envelope that is not encoded. ``body`` stays empty.
     @inlinable
     public init(_ envelope: Request, kind: RequestKind) {
-        self.init(envelope, anyKind: nil)
-        self.kind = kind
-    }
-
-    @inlinable
-    package init(_ envelope: Request, anyKind: AnyRequestKind?) {
         self.requestID = envelope.requestID
         self.sessionID = envelope.sessionID
         self.timeoutMilliseconds = envelope.timeoutMilliseconds
@@ -140,17 +119,14 @@ public struct RequestHeader: Hashable, Sendable {
         self.exactlyOnceSequence = envelope.exactlyOnceSequence
         self.inTransaction = envelope.inTransaction
         self.database = envelope.database
-        self.resolveAfter = envelope.resolveAfter
-        self.exactlyOnceAcknowledged = envelope.exactlyOnceAcknowledged
         self.sendsHeartbeats = envelope.sendsHeartbeats
         self.wantsDeclaredTypes = envelope.wantsDeclaredTypes
         self.wantsCommitIndex = envelope.wantsCommitIndex
         self.holdsSnapshot = envelope.holdsSnapshot
-        self.awaitsChange = envelope.awaitsChange
         self.acceptsEarlyResponse = envelope.acceptsEarlyResponse
         self.wantsEnd = envelope.wantsEnd
         self.wantsDigest = envelope.wantsDigest
         self.wantsSessionState = envelope.wantsSessionState
-        self.anyKind = anyKind
+        self.kind = kind
     }
 }

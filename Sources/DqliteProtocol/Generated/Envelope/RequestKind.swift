@@ -8,95 +8,6 @@ public enum RequestKind: UInt32, MessageKind {
     case grant = 11
     /// ``CloseSessionRequest``.
     case closeSession = 12
-    /// ``BatchRequest``.
-    case batch = 13
-    /// ``LeaderRequest``.
-    case leader = 20
-    /// ``ClientRequest``.
-    case client = 21
-    /// ``HeartbeatRequest``.
-    case heartbeat = 22
-    /// ``OpenRequest``.
-    case open = 23
-    /// ``PrepareRequest``.
-    case prepare = 24
-    /// ``ExecRequest``.
-    case exec = 25
-    /// ``QueryRequest``.
-    case query = 26
-    /// ``FinalizeRequest``.
-    case finalize = 27
-    /// ``ExecSQLRequest``.
-    case execSQL = 28
-    /// ``QuerySQLRequest``.
-    case querySQL = 29
-    /// ``InterruptRequest``.
-    case interrupt = 30
-    /// ``ConnectRequest``.
-    case connect = 31
-    /// ``AddRequest``.
-    case add = 32
-    /// ``AssignRequest``.
-    case assign = 33
-    /// ``RemoveRequest``.
-    case remove = 34
-    /// ``DumpRequest``.
-    case dump = 35
-    /// ``ClusterRequest``.
-    case cluster = 36
-    /// ``TransferRequest``.
-    case transfer = 37
-    /// ``DescribeRequest``.
-    case describe = 38
-    /// ``WeightRequest``.
-    case weight = 39
-    /// ``DeleteDatabaseRequest``.
-    case deleteDatabase = 300
-}
-
-extension RequestKind {
-    /// The type of the message.
-    public var message: any RequestMessage.Type {
-        switch self {
-        case .cancel: CancelRequest.self
-        case .grant: GrantRequest.self
-        case .closeSession: CloseSessionRequest.self
-        case .batch: BatchRequest.self
-        case .leader: LeaderRequest.self
-        case .client: ClientRequest.self
-        case .heartbeat: HeartbeatRequest.self
-        case .open: OpenRequest.self
-        case .prepare: PrepareRequest.self
-        case .exec: ExecRequest.self
-        case .query: QueryRequest.self
-        case .finalize: FinalizeRequest.self
-        case .execSQL: ExecSQLRequest.self
-        case .querySQL: QuerySQLRequest.self
-        case .interrupt: InterruptRequest.self
-        case .connect: ConnectRequest.self
-        case .add: AddRequest.self
-        case .assign: AssignRequest.self
-        case .remove: RemoveRequest.self
-        case .dump: DumpRequest.self
-        case .cluster: ClusterRequest.self
-        case .transfer: TransferRequest.self
-        case .describe: DescribeRequest.self
-        case .weight: WeightRequest.self
-        case .deleteDatabase: DeleteDatabaseRequest.self
-        }
-    }
-}
-
-/// The kinds of all requests.
-@usableFromInline package enum AnyRequestKind: UInt32, MessageKind {
-    /// ``CancelRequest``.
-    case cancel = 10
-    /// ``GrantRequest``.
-    case grant = 11
-    /// ``CloseSessionRequest``.
-    case closeSession = 12
-    /// ``BatchRequest``.
-    case batch = 13
     /// ``LeaderRequest``.
     case leader = 20
     /// ``ClientRequest``.
@@ -173,14 +84,13 @@ extension RequestKind {
     case resumeSession = 316
 }
 
-extension AnyRequestKind {
+extension RequestKind {
     /// The type of the message.
-    public var message: any AnyRequestMessage.Type {
+    public var message: any RequestMessage.Type {
         switch self {
         case .cancel: CancelRequest.self
         case .grant: GrantRequest.self
         case .closeSession: CloseSessionRequest.self
-        case .batch: BatchRequest.self
         case .leader: LeaderRequest.self
         case .client: ClientRequest.self
         case .heartbeat: HeartbeatRequest.self

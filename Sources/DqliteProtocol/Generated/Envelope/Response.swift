@@ -9,49 +9,6 @@ public struct Response: Hashable, Sendable {
     public enum Body: Hashable, Sendable {
         /// The next part of a result needs a GrantRequest. This is never the last response.
         case blocked(BlockedResponse)
-        /// Reserved: the response to BatchRequest.
-        case batch(BatchResponse)
-        /// The request failed.
-        case failure(FailureResponse)
-        /// The leader of the cluster. If the leader is unknown, the ID is zero and the address is empty.
-        case server(ServerResponse)
-        /// The response to ClientRequest.
-        case welcome(WelcomeResponse)
-        /// The servers of the cluster. Revision 0 has no roles. The revision in the frame header is always 0, because
-        /// `format` in the request selects the actual revision.
-        case servers(ServersResponse)
-        /// The response to OpenRequest.
-        case database(DatabaseResponse)
-        /// The response to PrepareRequest.
-        case statement(StatementResponse)
-        /// The response to ExecRequest and ExecSQLRequest. Both values come from the SQLite connection, so a statement
-        /// that does not change them leaves the values of an earlier statement.
-        case result(ResultResponse)
-        /// A part of a query result. In the dqlite encoding, every part repeats the column names. In the protobuf
-        /// encoding, only the first part contains them.
-        ///
-        /// A row is never split, so it must fit into one message. The limit is 64 MiB, unless the node is configured
-        /// with a lower one. If a row is longer, the query fails with Failure 18, even if SQLite can store the row.
-        case rows(RowsResponse)
-        /// The request succeeded, and there is nothing to return.
-        case empty(EmptyResponse)
-        /// The response to DumpRequest. It contains two files: the database with all committed changes, and an empty
-        /// file with the name of the database's WAL.
-        ///
-        /// In the protobuf encoding, the response consists of several messages, which do not count toward `window`. All
-        /// envelopes except the last one set `more`. A file that is split continues in the next message under the same
-        /// name.
-        case files(FilesResponse)
-        /// The response to DescribeRequest.
-        case metadata(MetadataResponse)
-    }
-
-    /// All members of `body`.
-    @usableFromInline package enum AnyBody: Hashable, Sendable {
-        /// The next part of a result needs a GrantRequest. This is never the last response.
-        case blocked(BlockedResponse)
-        /// Reserved: the response to BatchRequest.
-        case batch(BatchResponse)
         /// The request failed.
         case failure(FailureResponse)
         /// The leader of the cluster. If the leader is unknown, the ID is zero and the address is empty.
@@ -113,16 +70,23 @@ public struct Response: Hashable, Sendable {
     public var more: Bool
     /// Index of a log entry that is committed, or zero. Nodes set it in the responses to LeaderRequest, OpenRequest,
     /// and exactly-once writes.
-    public var appliedIndex: UInt64 = 0
+    public var appliedIndex: UInt64
     /// The response itself. The fields 20 to 275 are responses that the dqlite encoding also contains. The field number
     /// is the number of the response in that encoding plus 20.
-    @usableFromInline package var anyBody: AnyBody?
+    public var body: Body?
 
     @inlinable
-    public init(requestID: UInt64 = 0, commitIndex: UInt64 = 0, more: Bool = false, body: Body? = nil) {
+    public init(
+        requestID: UInt64 = 0,
+        commitIndex: UInt64 = 0,
+        more: Bool = false,
+        appliedIndex: UInt64 = 0,
+        body: Body? = nil
+    ) {
         self.requestID = requestID
         self.commitIndex = commitIndex
         self.more = more
+        self.appliedIndex = appliedIndex
         self.body = body
     }
 }
@@ -141,7 +105,7 @@ extension Response: ProtobufMessage {
         if self.commitIndex != 0 { size &+= 1 &+ varintSize(self.commitIndex) }
         if self.more { size &+= 2 }
         if self.appliedIndex != 0 { size &+= 1 &+ varintSize(self.appliedIndex) }
-        size &+= self.anyBody?.protobufFieldSize ?? 0
+        size &+= self.body?.protobufFieldSize ?? 0
         return size
     }
 
@@ -151,7 +115,7 @@ extension Response: ProtobufMessage {
         if self.commitIndex != 0 { writer.varint(self.commitIndex, key: ProtobufKey.commitIndex) }
         if self.more { writer.varint(1, key: ProtobufKey.more) }
         if self.appliedIndex != 0 { writer.varint(self.appliedIndex, key: ProtobufKey.appliedIndex) }
-        self.anyBody?.encodeProtobufField(into: &writer)
+        self.body?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -164,8 +128,8 @@ extension Response: ProtobufMessage {
             case ProtobufKey.more: self.more = try reader.varint() != 0
             case ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
-                if let member = try AnyBody(protobuf: &reader, key: key, after: self.anyBody) {
-                    self.anyBody = member
+                if let member = try Body(protobuf: &reader, key: key, after: self.body) {
+                    self.body = member
                 } else {
                     try reader.skip(key)
                 }
@@ -182,7 +146,6 @@ extension Response {
         @inlinable public static var more: UInt32 { 24 }
         @inlinable public static var appliedIndex: UInt32 { 32 }
         @inlinable public static var blocked: UInt32 { 82 }
-        @inlinable public static var batch: UInt32 { 90 }
         @inlinable public static var failure: UInt32 { 162 }
         @inlinable public static var server: UInt32 { 170 }
         @inlinable public static var welcome: UInt32 { 178 }
@@ -204,184 +167,11 @@ extension Response {
     }
 }
 
-extension Response {
-    /// The response itself. The fields 20 to 275 are responses that the dqlite encoding also contains. The field number
-    /// is the number of the response in that encoding plus 20.
-    ///
-    /// This is `nil` for a member that has a property of its own.
-    @inlinable
-    public var body: Body? {
-        get {
-            switch self.anyBody {
-            case .blocked(let value)?: .blocked(value)
-            case .batch(let value)?: .batch(value)
-            case .failure(let value)?: .failure(value)
-            case .server(let value)?: .server(value)
-            case .welcome(let value)?: .welcome(value)
-            case .servers(let value)?: .servers(value)
-            case .database(let value)?: .database(value)
-            case .statement(let value)?: .statement(value)
-            case .result(let value)?: .result(value)
-            case .rows(let value)?: .rows(value)
-            case .empty(let value)?: .empty(value)
-            case .files(let value)?: .files(value)
-            case .metadata(let value)?: .metadata(value)
-            default: nil
-            }
-        }
-        set {
-            switch newValue {
-            case .blocked(let value)?: self.anyBody = .blocked(value)
-            case .batch(let value)?: self.anyBody = .batch(value)
-            case .failure(let value)?: self.anyBody = .failure(value)
-            case .server(let value)?: self.anyBody = .server(value)
-            case .welcome(let value)?: self.anyBody = .welcome(value)
-            case .servers(let value)?: self.anyBody = .servers(value)
-            case .database(let value)?: self.anyBody = .database(value)
-            case .statement(let value)?: self.anyBody = .statement(value)
-            case .result(let value)?: self.anyBody = .result(value)
-            case .rows(let value)?: self.anyBody = .rows(value)
-            case .empty(let value)?: self.anyBody = .empty(value)
-            case .files(let value)?: self.anyBody = .files(value)
-            case .metadata(let value)?: self.anyBody = .metadata(value)
-            case nil: self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to StatusRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var status: StatusResponse? {
-        get { if case .status(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.status(newValue)
-            } else if case .status? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to VerifyRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var verify: VerifyResponse? {
-        get { if case .verify(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.verify(newValue)
-            } else if case .verify? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to ListDatabasesRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listDatabases: ListDatabasesResponse? {
-        get { if case .listDatabases(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listDatabases(newValue)
-            } else if case .listDatabases? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to RaiseVersionRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var raiseVersion: RaiseVersionResponse? {
-        get { if case .raiseVersion(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.raiseVersion(newValue)
-            } else if case .raiseVersion? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to ListSessionsRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listSessions: ListSessionsResponse? {
-        get { if case .listSessions(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listSessions(newValue)
-            } else if case .listSessions? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to ListCostsRequest.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var listCosts: ListCostsResponse? {
-        get { if case .listCosts(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.listCosts(newValue)
-            } else if case .listCosts? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-
-    /// The response to BeginTurnRequest. It is empty if the transaction belongs to the turn of another one.
-    ///
-    /// A value replaces any other member of `body`.
-    @inlinable
-    public var turn: TurnResponse? {
-        get { if case .turn(let value)? = self.anyBody { value } else { nil } }
-        set {
-            if let newValue {
-                self.anyBody = AnyBody.turn(newValue)
-            } else if case .turn? = self.anyBody {
-                self.anyBody = nil
-            }
-        }
-    }
-}
-
 extension Response.Body {
     /// The message.
     public var message: any ResponseMessage {
         switch self {
         case .blocked(let value): value
-        case .batch(let value): value
-        case .failure(let value): value
-        case .server(let value): value
-        case .welcome(let value): value
-        case .servers(let value): value
-        case .database(let value): value
-        case .statement(let value): value
-        case .result(let value): value
-        case .rows(let value): value
-        case .empty(let value): value
-        case .files(let value): value
-        case .metadata(let value): value
-        }
-    }
-}
-
-extension Response.AnyBody {
-    /// The message.
-    package var message: any AnyResponseMessage {
-        switch self {
-        case .blocked(let value): value
-        case .batch(let value): value
         case .failure(let value): value
         case .server(let value): value
         case .welcome(let value): value
@@ -408,7 +198,6 @@ extension Response.AnyBody {
     var protobufFieldSize: Int {
         switch self {
         case .blocked(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
-        case .batch(let value): 1 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .failure(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .server(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .welcome(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
@@ -435,7 +224,6 @@ extension Response.AnyBody {
     func encodeProtobufField(into writer: inout ProtobufWriter) {
         switch self {
         case .blocked(let value): writer.message(value, key: Response.ProtobufKey.blocked)
-        case .batch(let value): writer.message(value, key: Response.ProtobufKey.batch)
         case .failure(let value): writer.message(value, key: Response.ProtobufKey.failure)
         case .server(let value): writer.message(value, key: Response.ProtobufKey.server)
         case .welcome(let value): writer.message(value, key: Response.ProtobufKey.welcome)
@@ -465,9 +253,6 @@ extension Response.AnyBody {
         case Response.ProtobufKey.blocked:
             let part: BlockedResponse? = if case .blocked(let value)? = earlier { value } else { nil }
             self = .blocked(try reader.nestedMessage(after: part))
-        case Response.ProtobufKey.batch:
-            let part: BatchResponse? = if case .batch(let value)? = earlier { value } else { nil }
-            self = .batch(try reader.nestedMessage(after: part))
         case Response.ProtobufKey.failure:
             let part: FailureResponse? = if case .failure(let value)? = earlier { value } else { nil }
             self = .failure(try reader.nestedMessage(after: part))

@@ -18,12 +18,7 @@ public struct ResponseHeader: Hashable, Sendable {
     /// and exactly-once writes.
     public var appliedIndex: UInt64 = 0
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
-    @usableFromInline package var anyKind: AnyResponseKind?
-    /// The kind of the body, or `nil` if it is none of these kinds.
-    @inlinable public var kind: ResponseKind? {
-        get { self.anyKind.flatMap { ResponseKind(rawValue: $0.rawValue) } }
-        set { self.anyKind = newValue.flatMap { AnyResponseKind(rawValue: $0.rawValue) } }
-    }
+    public var kind: ResponseKind?
     /// The position of the body in the bytes of the envelope.
     public var body = 0..<0
     /// Whether the field of the body occurs several times in a row. Protobuf merges such fields, but ``body`` is only
@@ -41,10 +36,10 @@ public struct ResponseHeader: Hashable, Sendable {
             case Response.ProtobufKey.more: self.more = try reader.varint() != 0
             case Response.ProtobufKey.appliedIndex: self.appliedIndex = try reader.varint()
             default:
-                if let kind = AnyResponseKind(protobufKey: key) {
+                if let kind = ResponseKind(protobufKey: key) {
                     let size = try reader.bytes().count
-                    self.isBodySplit = self.anyKind == kind
-                    self.anyKind = kind
+                    self.isBodySplit = self.kind == kind
+                    self.kind = kind
                     self.body = (reader.offset - size)..<reader.offset
                 } else {
                     try reader.skip(key)

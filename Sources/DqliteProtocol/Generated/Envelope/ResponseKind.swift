@@ -4,59 +4,6 @@
 public enum ResponseKind: UInt32, MessageKind {
     /// ``BlockedResponse``.
     case blocked = 10
-    /// ``BatchResponse``.
-    case batch = 11
-    /// ``FailureResponse``.
-    case failure = 20
-    /// ``ServerResponse``.
-    case server = 21
-    /// ``WelcomeResponse``.
-    case welcome = 22
-    /// ``ServersResponse``.
-    case servers = 23
-    /// ``DatabaseResponse``.
-    case database = 24
-    /// ``StatementResponse``.
-    case statement = 25
-    /// ``ResultResponse``.
-    case result = 26
-    /// ``RowsResponse``.
-    case rows = 27
-    /// ``EmptyResponse``.
-    case empty = 28
-    /// ``FilesResponse``.
-    case files = 29
-    /// ``MetadataResponse``.
-    case metadata = 30
-}
-
-extension ResponseKind {
-    /// The type of the message.
-    public var message: any ResponseMessage.Type {
-        switch self {
-        case .blocked: BlockedResponse.self
-        case .batch: BatchResponse.self
-        case .failure: FailureResponse.self
-        case .server: ServerResponse.self
-        case .welcome: WelcomeResponse.self
-        case .servers: ServersResponse.self
-        case .database: DatabaseResponse.self
-        case .statement: StatementResponse.self
-        case .result: ResultResponse.self
-        case .rows: RowsResponse.self
-        case .empty: EmptyResponse.self
-        case .files: FilesResponse.self
-        case .metadata: MetadataResponse.self
-        }
-    }
-}
-
-/// The kinds of all responses.
-@usableFromInline package enum AnyResponseKind: UInt32, MessageKind {
-    /// ``BlockedResponse``.
-    case blocked = 10
-    /// ``BatchResponse``.
-    case batch = 11
     /// ``FailureResponse``.
     case failure = 20
     /// ``ServerResponse``.
@@ -95,12 +42,11 @@ extension ResponseKind {
     case turn = 306
 }
 
-extension AnyResponseKind {
+extension ResponseKind {
     /// The type of the message.
-    public var message: any AnyResponseMessage.Type {
+    public var message: any ResponseMessage.Type {
         switch self {
         case .blocked: BlockedResponse.self
-        case .batch: BatchResponse.self
         case .failure: FailureResponse.self
         case .server: ServerResponse.self
         case .welcome: WelcomeResponse.self

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Replicates log entries to a follower. Without entries, it is a heartbeat.
-public struct AppendEntries: Hashable, Sendable {
+@usableFromInline package struct AppendEntries: Hashable, Sendable {
     /// Term of the leader.
     public var term: UInt64
     /// Index of the entry before the first entry in `entries`.

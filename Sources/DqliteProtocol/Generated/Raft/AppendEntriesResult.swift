@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// The response to AppendEntries, and to a snapshot. The follower sends it when the entries or the databases are on its
 /// disk.
-public struct AppendEntriesResult: Hashable, Sendable {
+@usableFromInline package struct AppendEntriesResult: Hashable, Sendable {
     /// Term of the follower.
     public var term: UInt64
     /// Zero if the follower accepted the message. Otherwise, the previous index or the snapshot index that it rejected.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The members of a cluster of version 2. This is the data of a log entry of type CHANGE.
-public struct ClusterConfiguration: Hashable, Sendable {
+@usableFromInline package struct ClusterConfiguration: Hashable, Sendable {
     /// When the cluster was created, in milliseconds since 1970.
     public var clusterCreated: UInt64
     /// Random number that identifies the cluster.

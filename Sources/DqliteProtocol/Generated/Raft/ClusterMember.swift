@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A member of a cluster.
-public struct ClusterMember: Hashable, Sendable {
+@usableFromInline package struct ClusterMember: Hashable, Sendable {
     /// Raft ID of the member.
     public var serverID: UInt64
     /// Address at which the member listens.

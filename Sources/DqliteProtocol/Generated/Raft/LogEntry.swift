@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A log entry. In the dqlite encoding, the data of all entries follows the header of the message that contains them.
-public struct LogEntry: Hashable, Sendable {
+@usableFromInline package struct LogEntry: Hashable, Sendable {
     /// Term of the leader that created the entry.
     public var term: UInt64
     /// Type of the entry.

@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// A part of a long message. Long messages are split so that heartbeats can be sent between the parts. The parts of a
 /// message arrive in order. Other complete messages can arrive between them, but no parts of another message.
-public struct MessagePart: Hashable, Sendable {
+@usableFromInline package struct MessagePart: Hashable, Sendable {
     /// Size in bytes of the complete message, including its header.
     public var messageSize: UInt64
     /// The next bytes of the message.

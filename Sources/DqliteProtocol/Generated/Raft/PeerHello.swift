@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Identifies a node to another one. This is the first message on a connection, in each direction.
-public struct PeerHello: Hashable, Sendable {
+@usableFromInline package struct PeerHello: Hashable, Sendable {
     /// Raft ID of the sender.
     public var serverID: UInt64
     /// Raft ID of the node that the sender expects to reach. Zero if it does not know.
@@ -22,14 +22,14 @@ public struct PeerHello: Hashable, Sendable {
     /// Address at which the sender listens. The receiver sends its own messages there.
     public var address: String
     /// The newest version that the sender supports. Zero means version 2.
-    public var newestVersion: UInt64 = 0
+    public var newestVersion: UInt64
     /// The version of the sender's cluster, which the receiver must support. Zero means version 2.
-    public var clusterVersion: UInt64 = 0
+    public var clusterVersion: UInt64
     /// The moves of the sender's data directory, as in MoveRecord.
-    @usableFromInline package var moves: [UInt8] = []
+    public var moves: [UInt8]
     /// The address to which the receiver's member has moved without the receiver's data directory, or empty. Only a
     /// node that accepts a connection sets this, once the move is committed. The receiver then retires its directory.
-    @usableFromInline package var movedTo: String = ""
+    public var movedTo: String
 
     @inlinable
     public init(
@@ -40,7 +40,11 @@ public struct PeerHello: Hashable, Sendable {
         directoryID: UInt64 = 0,
         listChecksum: UInt64 = 0,
         nonce: [UInt8] = [],
-        address: String = ""
+        address: String = "",
+        newestVersion: UInt64 = 0,
+        clusterVersion: UInt64 = 0,
+        moves: [UInt8] = [],
+        movedTo: String = ""
     ) {
         self.serverID = serverID
         self.expectedID = expectedID
@@ -50,6 +54,10 @@ public struct PeerHello: Hashable, Sendable {
         self.listChecksum = listChecksum
         self.nonce = nonce
         self.address = address
+        self.newestVersion = newestVersion
+        self.clusterVersion = clusterVersion
+        self.moves = moves
+        self.movedTo = movedTo
     }
 }
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Proves that the sender knows the secret of the cluster.
-public struct PeerProof: Hashable, Sendable {
+@usableFromInline package struct PeerProof: Hashable, Sendable {
     /// HMAC-SHA-256 with the secret as its key, over one byte and the PeerHello frames of the connecting and the
     /// accepting node. The byte is 1 in the proof of the connecting node, and 2 in that of the accepting node. The
     /// proof is empty if the sender has no secret. An accepting node with a previous secret appends a second proof with

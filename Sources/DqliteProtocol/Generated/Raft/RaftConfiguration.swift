@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The cluster configuration of C nodes. They write arbitrary bytes after the last server, up to a multiple of 8 bytes.
-public struct RaftConfiguration: Hashable, Sendable {
+@usableFromInline package struct RaftConfiguration: Hashable, Sendable {
     /// The servers.
     public var servers: [RaftServer]
 

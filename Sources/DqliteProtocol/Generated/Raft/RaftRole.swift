@@ -2,7 +2,7 @@
 
 /// The role of a server, as numbered in messages between nodes. The client protocol uses different numbers: see
 /// ServerRole.
-public struct RaftRole: RawRepresentable, Hashable, Sendable {
+@usableFromInline package struct RaftRole: RawRepresentable, Hashable, Sendable {
     public var rawValue: UInt32
 
     @inlinable

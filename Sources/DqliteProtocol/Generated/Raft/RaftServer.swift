@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A server in the cluster configuration of a C node.
-public struct RaftServer: Hashable, Sendable {
+@usableFromInline package struct RaftServer: Hashable, Sendable {
     /// Raft ID of the server.
     public var serverID: UInt64
     /// Address at which the server listens.

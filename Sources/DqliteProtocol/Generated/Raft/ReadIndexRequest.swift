@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Asks the leader for a read index. After a follower has applied this index, it can serve a linearizable read.
-public struct ReadIndexRequest: Hashable, Sendable {
+@usableFromInline package struct ReadIndexRequest: Hashable, Sendable {
     /// Number that identifies the request. The response repeats it.
     public var context: UInt64
 

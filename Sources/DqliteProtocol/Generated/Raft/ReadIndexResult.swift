@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The response to ReadIndexRequest.
-public struct ReadIndexResult: Hashable, Sendable {
+@usableFromInline package struct ReadIndexResult: Hashable, Sendable {
     /// The `context` of the request.
     public var context: UInt64
     /// Index that the follower must apply before the read. Zero if the receiver of the request is not the leader.

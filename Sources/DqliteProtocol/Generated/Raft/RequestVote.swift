@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Asks for a vote. In a pre-vote, it only asks whether the receiver would vote for the candidate.
-public struct RequestVote: Hashable, Sendable {
+@usableFromInline package struct RequestVote: Hashable, Sendable {
     /// Term of the candidate. In a pre-vote, its term plus one.
     public var term: UInt64
     /// Raft ID of the candidate.

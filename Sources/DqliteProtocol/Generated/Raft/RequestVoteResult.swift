@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The response to RequestVote.
-public struct RequestVoteResult: Hashable, Sendable {
+@usableFromInline package struct RequestVoteResult: Hashable, Sendable {
     /// Term of the voter. In the response to a pre-vote, the term of the request, unless the voter's own term is newer.
     public var term: UInt64
     /// Whether the voter grants its vote or, in a pre-vote, would grant it.

@@ -6,7 +6,7 @@ public import DqliteWire
 /// message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
 /// the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark of
 /// a RequestVote or a RequestVoteResult contains only `flags` and `directories`.
-public struct RoundMark: Hashable, Sendable {
+@usableFromInline package struct RoundMark: Hashable, Sendable {
     /// Number of the heartbeat round.
     public var round: UInt64
     /// For AppendEntriesResult, the time in microseconds for which the sender votes for no other node after it has
@@ -28,18 +28,26 @@ public struct RoundMark: Hashable, Sendable {
     /// growth, and includes what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting
     /// entries without that space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and
     /// is receiving a message with further ones.
-    public var flags: UInt64 = 0
+    public var flags: UInt64
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the
     /// Raft ID of the member, the ID of its directory or zero, a term that was durable in it, and the index of a
     /// committed entry that was durable in it.
-    public var directories: [UInt8] = []
+    public var directories: [UInt8]
 
     @inlinable
-    public init(round: UInt64 = 0, promise: UInt64 = 0, previousChecksum: UInt64 = 0) {
+    public init(
+        round: UInt64 = 0,
+        promise: UInt64 = 0,
+        previousChecksum: UInt64 = 0,
+        flags: UInt64 = 0,
+        directories: [UInt8] = []
+    ) {
         self.round = round
         self.promise = promise
         self.previousChecksum = previousChecksum
+        self.flags = flags
+        self.directories = directories
     }
 }
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The receiver accepts the transfer.
-public struct SnapshotAccepted: Hashable, Sendable {
+@usableFromInline package struct SnapshotAccepted: Hashable, Sendable {
     /// Maximum size of a chunk in bytes.
     public var chunkSize: UInt64
 

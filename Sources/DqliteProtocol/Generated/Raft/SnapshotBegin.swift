@@ -8,7 +8,7 @@ public import DqliteWire
 /// The receiver responds to this message with SnapshotAccepted or SnapshotFailed. For each database, the sender then
 /// sends a SnapshotFile, any number of SnapshotChunk messages, and a SnapshotFileEnd. It waits for a SnapshotProgress
 /// after each of these messages. After the last database, it sends a SnapshotEnd.
-public struct SnapshotBegin: Hashable, Sendable {
+@usableFromInline package struct SnapshotBegin: Hashable, Sendable {
     /// Term of the leader.
     public var term: UInt64
     /// Index of the last entry that all files contain when the transfer starts.

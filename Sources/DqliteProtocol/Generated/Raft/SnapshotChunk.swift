@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The next bytes of a file.
-public struct SnapshotChunk: Hashable, Sendable {
+@usableFromInline package struct SnapshotChunk: Hashable, Sendable {
     /// Offset of the bytes in the file. Chunks have no gaps between them.
     public var offset: UInt64
     /// The bytes.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Ends the transfer. The receiver responds with SnapshotReceived when all files are on its disk.
-public struct SnapshotEnd: Hashable, Sendable {
+@usableFromInline package struct SnapshotEnd: Hashable, Sendable {
     /// The highest index whose pages any of the copies may contain. It is at least `last_index` of SnapshotBegin.
     public var newestIntent: UInt64
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The sender or the receiver cancels the transfer. The connection closes, and the receiver discards the data.
-public struct SnapshotFailed: Hashable, Sendable {
+@usableFromInline package struct SnapshotFailed: Hashable, Sendable {
     /// A human-readable reason.
     public var message: String
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Starts the file of a database.
-public struct SnapshotFile: Hashable, Sendable {
+@usableFromInline package struct SnapshotFile: Hashable, Sendable {
     /// Maximum number of bytes that follow. There are fewer if the file shrinks during the transfer.
     public var size: UInt64
     /// Name of the database.
@@ -11,12 +11,13 @@ public struct SnapshotFile: Hashable, Sendable {
     /// Zero, unless the sender has no good copy of the database, and will send a blank page instead. Then it is the
     /// oldest entry at which a copy may end so that the sender's log can complete it. A receiver that has such a copy
     /// responds with SnapshotFailed. Such files come first. The response to FetchDatabase does not use this field.
-    @usableFromInline package var oldestUsableCopy: UInt64 = 0
+    public var oldestUsableCopy: UInt64
 
     @inlinable
-    public init(size: UInt64 = 0, name: String = "") {
+    public init(size: UInt64 = 0, name: String = "", oldestUsableCopy: UInt64 = 0) {
         self.size = size
         self.name = name
+        self.oldestUsableCopy = oldestUsableCopy
     }
 }
 

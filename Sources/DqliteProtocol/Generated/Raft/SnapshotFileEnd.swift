@@ -3,18 +3,20 @@
 public import DqliteWire
 
 /// Ends a file.
-public struct SnapshotFileEnd: Hashable, Sendable {
+@usableFromInline package struct SnapshotFileEnd: Hashable, Sendable {
     /// The highest index whose pages the copy may contain. The sender's log is durable up to this index.
     public var intent: UInt64
     /// Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. From version 4
     /// on, the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
-    public var digest: UInt64 = 0
+    public var digest: UInt64
     /// The DefinitionList of the database after the entry at `intent`, in the protobuf encoding.
-    @usableFromInline package var definitions: [UInt8] = []
+    public var definitions: [UInt8]
 
     @inlinable
-    public init(intent: UInt64 = 0) {
+    public init(intent: UInt64 = 0, digest: UInt64 = 0, definitions: [UInt8] = []) {
         self.intent = intent
+        self.digest = digest
+        self.definitions = definitions
     }
 }
 

@@ -3,16 +3,17 @@
 public import DqliteWire
 
 /// The receiver has written the data to its disk and waits for the next message. The data may not be synced yet.
-public struct SnapshotProgress: Hashable, Sendable {
+@usableFromInline package struct SnapshotProgress: Hashable, Sendable {
     /// Number of bytes that the receiver has received so far, in all files.
     public var size: UInt64
     /// In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its
-    /// own copy of that database. Otherwise, the sender cancels the transfer, because nodes up to 0.4.0 do not check.
-    @usableFromInline package var acceptsLoss: Bool = false
+    /// own copy of that database. Otherwise, the sender cancels the transfer.
+    public var acceptsLoss: Bool
 
     @inlinable
-    public init(size: UInt64 = 0) {
+    public init(size: UInt64 = 0, acceptsLoss: Bool = false) {
         self.size = size
+        self.acceptsLoss = acceptsLoss
     }
 }
 

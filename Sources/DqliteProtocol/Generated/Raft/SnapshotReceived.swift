@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The databases are on the receiver's disk. They replace its own databases, either now or at its next start.
-public struct SnapshotReceived: Hashable, Sendable {
+@usableFromInline package struct SnapshotReceived: Hashable, Sendable {
     /// Index of the last entry that all files contain.
     public var lastIndex: UInt64
 

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Tells a follower to start an election immediately, because the leader is transferring leadership to it.
-public struct TimeoutNow: Hashable, Sendable {
+@usableFromInline package struct TimeoutNow: Hashable, Sendable {
     /// Term of the leader.
     public var term: UInt64
     /// Index of the last entry in the leader's log.

@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// The members and the version of a cluster, from version 3 on. This is the data of a log entry of type CHANGE. A node
 /// does not store a version that it does not support, so it acknowledges none of the entries that follow.
-public struct VersionedConfiguration: Hashable, Sendable {
+@usableFromInline package struct VersionedConfiguration: Hashable, Sendable {
     /// The newest format that the members may use.
     public var version: UInt32
     /// When the cluster was created, in milliseconds since 1970.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A member of a cluster, from version 3 on.
-public struct VersionedMember: Hashable, Sendable {
+@usableFromInline package struct VersionedMember: Hashable, Sendable {
     /// Raft ID of the member.
     public var serverID: UInt64
     /// Address at which the member listens.

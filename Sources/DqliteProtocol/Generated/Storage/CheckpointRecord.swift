@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// The checkpoint progress of a database. The newest record of each database counts.
-public struct CheckpointRecord: Hashable, Sendable {
+@usableFromInline package struct CheckpointRecord: Hashable, Sendable {
     /// Name of the database.
     public var name: String
     /// The highest index whose pages a checkpoint may have written to the database file.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A cluster configuration, copied from a log entry. A node needs the copy after it has removed the entry from the log.
-public struct ConfigurationRecord: Hashable, Sendable {
+@usableFromInline package struct ConfigurationRecord: Hashable, Sendable {
     /// Index of the log entry.
     public var index: UInt64
     /// Data of the log entry: a ClusterConfiguration in the dqlite encoding.

@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// Truncates the log after `last_index`. If the log does not contain that entry, the log becomes empty, and its next
 /// entry follows `last_index`.
-public struct CutRecord: Hashable, Sendable {
+@usableFromInline package struct CutRecord: Hashable, Sendable {
     /// Index of the last entry that remains valid.
     public var lastIndex: UInt64
     /// Term of the entry at `last_index`.

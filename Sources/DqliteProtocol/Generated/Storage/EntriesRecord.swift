@@ -5,7 +5,7 @@ public import DqliteWire
 /// The start of a record with log entries. The entries follow. First, there are 16 bytes for each entry: its term (8
 /// bytes), its type (1 byte), unused bytes (3 bytes), and the length of its data (4 bytes). Then the data of all
 /// entries follows, in order and without padding.
-public struct EntriesRecord: Hashable, Sendable {
+@usableFromInline package struct EntriesRecord: Hashable, Sendable {
     /// Index of the first entry.
     public var firstIndex: UInt64
     /// Number of entries.

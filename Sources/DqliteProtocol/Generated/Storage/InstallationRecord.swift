@@ -6,7 +6,7 @@ public import DqliteWire
 /// from its log. Transactions changed the databases while the leader copied them. The record is stored in the same
 /// directory as the copies. When all files are on disk, the node renames the directory. From then on, the copies
 /// replace the databases of the node.
-public struct InstallationRecord: Hashable, Sendable {
+@usableFromInline package struct InstallationRecord: Hashable, Sendable {
     /// Checksum of the file, computed with zeros in this field.
     public var checksum: UInt32
     /// Index of the last entry that all copies contain. The log continues after this index.

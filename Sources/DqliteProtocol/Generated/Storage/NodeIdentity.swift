@@ -4,7 +4,7 @@ public import DqliteWire
 
 /// The identity of a node. This file marks a directory as the data directory of that node. The node writes the complete
 /// file under another name and then renames it.
-public struct NodeIdentity: Hashable, Sendable {
+@usableFromInline package struct NodeIdentity: Hashable, Sendable {
     /// Checksum of the file, computed with zeros in this field.
     public var checksum: UInt32
     /// Raft ID of the node. It never changes.

@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// A copy of a database.
-public struct ReceivedDatabase: Hashable, Sendable {
+@usableFromInline package struct ReceivedDatabase: Hashable, Sendable {
     /// Name of the database.
     public var name: String
     /// The highest index whose pages the copy may contain.

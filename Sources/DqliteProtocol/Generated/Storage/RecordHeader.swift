@@ -7,7 +7,7 @@ public import DqliteWire
 /// A node writes records in groups. It writes a group in one piece, and only after the previous group is synced. A
 /// record with a wrong checksum is therefore the torn end of the log, unless a later record says that it was synced. In
 /// that case, the log is damaged.
-public struct RecordHeader: Hashable, Sendable {
+@usableFromInline package struct RecordHeader: Hashable, Sendable {
     /// Checksum of the log ID and the header fields after this one.
     public var headerChecksum: UInt32
     /// Checksum of the body, including its padding.

@@ -5,7 +5,7 @@ public import DqliteWire
 /// The first 64 bytes of a segment. The log consists of segment files. A segment gets its final name only after its
 /// header and its first records are on disk. These records repeat the CheckpointRecord of every database and the two
 /// newest ConfigurationRecords.
-public struct SegmentHeader: Hashable, Sendable {
+@usableFromInline package struct SegmentHeader: Hashable, Sendable {
     /// Checksum of the header, computed with zeros in this field.
     public var checksum: UInt32
     /// Number of the segment. It increases by one for each segment, so a gap means that the log is damaged.

@@ -5,7 +5,7 @@ public import DqliteWire
 /// The term and vote of a node. The node stores them in two files, to which it writes alternately. The file with a
 /// valid checksum and the higher version counts. Each new state is written to both files, so that damage to one of them
 /// does not lose a vote.
-public struct TermAndVote: Hashable, Sendable {
+@usableFromInline package struct TermAndVote: Hashable, Sendable {
     /// Checksum of the file, computed with zeros in this field.
     public var checksum: UInt32
     /// Version of the file. It increases with each write. Odd versions are written to the first file, and even versions

@@ -12,22 +12,8 @@ public struct Either: Hashable, Sendable {
         case strings(Strings)
     }
 
-    /// All members of `left`.
-    @usableFromInline package enum AnyLeft: Hashable, Sendable {
-        /// A point.
-        case point(Point)
-        /// Text.
-        case strings(Strings)
-    }
-
     /// A oneof with one member.
     public enum RightSide: Hashable, Sendable {
-        /// Numbers.
-        case numbers(Numbers)
-    }
-
-    /// All members of `right_side`.
-    @usableFromInline package enum AnyRightSide: Hashable, Sendable {
         /// Numbers.
         case numbers(Numbers)
     }
@@ -35,9 +21,9 @@ public struct Either: Hashable, Sendable {
     /// A field outside the oneofs.
     public var values: [Little]
     /// A oneof with two members.
-    @usableFromInline package var anyLeft: AnyLeft?
+    public var left: Left?
     /// A oneof with one member.
-    @usableFromInline package var anyRightSide: AnyRightSide?
+    public var rightSide: RightSide?
 
     @inlinable
     public init(values: [Little] = [], left: Left? = nil, rightSide: RightSide? = nil) {
@@ -58,8 +44,8 @@ extension Either: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         for element in self.values { size &+= 1 &+ lengthDelimitedSize(element.protobufEncodedSize) }
-        size &+= self.anyLeft?.protobufFieldSize ?? 0
-        size &+= self.anyRightSide?.protobufFieldSize ?? 0
+        size &+= self.left?.protobufFieldSize ?? 0
+        size &+= self.rightSide?.protobufFieldSize ?? 0
         return size
     }
 
@@ -69,8 +55,8 @@ extension Either: ProtobufMessage {
             writer.key(ProtobufKey.values)
             element.encodeProtobufWithLength(into: &writer)
         }
-        self.anyLeft?.encodeProtobufField(into: &writer)
-        self.anyRightSide?.encodeProtobufField(into: &writer)
+        self.left?.encodeProtobufField(into: &writer)
+        self.rightSide?.encodeProtobufField(into: &writer)
     }
 
     @inlinable
@@ -82,10 +68,10 @@ extension Either: ProtobufMessage {
                 reader.reserveCapacity(of: &self.values, key: key)
                 self.values.append(try reader.nestedMessage())
             default:
-                if let member = try AnyLeft(protobuf: &reader, key: key, after: self.anyLeft) {
-                    self.anyLeft = member
-                } else if let member = try AnyRightSide(protobuf: &reader, key: key, after: self.anyRightSide) {
-                    self.anyRightSide = member
+                if let member = try Left(protobuf: &reader, key: key, after: self.left) {
+                    self.left = member
+                } else if let member = try RightSide(protobuf: &reader, key: key, after: self.rightSide) {
+                    self.rightSide = member
                 } else {
                     try reader.skip(key)
                 }
@@ -104,40 +90,7 @@ extension Either {
     }
 }
 
-extension Either {
-    /// A oneof with two members.
-    ///
-    /// This is `nil` for a member that has a property of its own.
-    @inlinable
-    public var left: Left? {
-        get {
-            switch self.anyLeft {
-            case .point(let value)?: .point(value)
-            case .strings(let value)?: .strings(value)
-            default: nil
-            }
-        }
-        set {
-            switch newValue {
-            case .point(let value)?: self.anyLeft = .point(value)
-            case .strings(let value)?: self.anyLeft = .strings(value)
-            case nil: self.anyLeft = nil
-            }
-        }
-    }
-}
-
 extension Either.Left {
-    /// The message.
-    public var message: any ProtobufMessage {
-        switch self {
-        case .point(let value): value
-        case .strings(let value): value
-        }
-    }
-}
-
-extension Either.AnyLeft {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {
@@ -172,37 +125,7 @@ extension Either.AnyLeft {
     }
 }
 
-extension Either {
-    /// A oneof with one member.
-    ///
-    /// This is `nil` for a member that has a property of its own.
-    @inlinable
-    public var rightSide: RightSide? {
-        get {
-            switch self.anyRightSide {
-            case .numbers(let value)?: .numbers(value)
-            default: nil
-            }
-        }
-        set {
-            switch newValue {
-            case .numbers(let value)?: self.anyRightSide = .numbers(value)
-            case nil: self.anyRightSide = nil
-            }
-        }
-    }
-}
-
 extension Either.RightSide {
-    /// The message.
-    public var message: any ProtobufMessage {
-        switch self {
-        case .numbers(let value): value
-        }
-    }
-}
-
-extension Either.AnyRightSide {
     /// The size of the field in bytes, including its key and length.
     @inlinable
     var protobufFieldSize: Int {

@@ -160,10 +160,8 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         guard revision <= kind.message.highestRevision else {
             return self.fail(.unknownRevision(of: kind), context: context)
         }
-        if kind.message.needsDatabase, let statement = RequestKind(rawValue: kind.rawValue) {
-            return self.runStatement(statement, request.frame, context: context)
-        }
-        let message: any AnyRequestMessage
+        if kind.message.needsDatabase { return self.runStatement(kind, request.frame, context: context) }
+        let message: any RequestMessage
         do throws(WireError) {
             message = try request.frame.body.withReadableMemory { bytes throws(WireError) in
                 var reader = WordReader(bytes, message: kind.message.messageName)
@@ -172,12 +170,12 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         } catch {
             return self.fail(.malformed("\(error)"), context: context)
         }
-        switch message.anyBody {
+        switch message.body {
         case .open(let open): self.open(open, context: context)
         case .leader where self.isLegacy: self.respondToLegacyLeader(context: context)
         case .connect(let connect): self.rejectMember(connect, context: context)
         default:
-            self.respondLocally(to: message.anyBody, revision: message.responseRevision ?? revision, context: context)
+            self.respondLocally(to: message.body, revision: message.responseRevision ?? revision, context: context)
         }
     }
 
@@ -249,7 +247,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     }
 
     /// - Parameter revision: The revision of the response that the client requested.
-    private func respondLocally(to request: Request.AnyBody, revision: UInt8, context: ChannelHandlerContext) {
+    private func respondLocally(to request: Request.Body, revision: UInt8, context: ChannelHandlerContext) {
         self.send(self.caller(context).response(to: request), revision: revision, context: context)
     }
 
@@ -268,7 +266,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    private func respondLater(_ response: Response.AnyBody, revision: UInt8) {
+    private func respondLater(_ response: Response.Body, revision: UInt8) {
         guard let context = self.context else { return }
         self.respond(response, revision: revision, context: context)
         self.proceed(context: context)
@@ -294,7 +292,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
 
     // MARK: Responding
 
-    private func respond(_ response: Response.AnyBody, revision: UInt8 = 0, context: ChannelHandlerContext) {
+    private func respond(_ response: Response.Body, revision: UInt8 = 0, context: ChannelHandlerContext) {
         var buffer = context.channel.allocator.buffer(capacity: 64)
         let isFailure = !buffer.writeDqliteResponse(response, revision: revision)
         self.finish(with: buffer, isFailure: isFailure, context: context)

@@ -11,7 +11,7 @@ struct DqliteConnectionMachine {
         var frame: DqliteFrame
         var arrival: NIODeadline
         /// The kind of the request, or `nil` if the node does not know it.
-        var kind: AnyRequestKind? { AnyRequestKind(code: self.frame.header.code) }
+        var kind: RequestKind? { RequestKind(code: self.frame.header.code) }
     }
 
     private struct Running {

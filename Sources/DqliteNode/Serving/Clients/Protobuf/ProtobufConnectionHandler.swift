@@ -129,7 +129,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         if let event = event as? ShutdownEvent {
             for job in self.machine.drain() { self.write(EngineError.isShuttingDown.response, to: job) }
             for slot in self.machine.runningSlots
-            where event == .interrupt || self.machine.job(in: slot)?.envelope.header.awaitsChange == true {
+            where event == .interrupt || self.machine.job(in: slot)?.envelope.awaitsChange == true {
                 self.sessions?[slot]?.interrupt(reason: .isShuttingDown)
             }
             self.flushIfNeeded()
@@ -217,7 +217,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         }
         self.logger.trace("Request", metadata: ["dqlite.request": "\(kind)"])
         if kind == .closeSession { return self.closeSession(in: slot) }
-        guard kind.message.needsDatabase, let kind = job.envelope.header.kind else {
+        guard job.envelope.statement != nil else {
             return self.respondLocally(to: job) { handler, response in handler.finish(slot, with: response) }
         }
         guard let context = self.context else { return }
@@ -227,7 +227,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             let applied = job.envelope.header.exactlyOnceSession == 0 ? 0 : self.node.cluster.appliedIndex.rawValue
             let newest = job.envelope.header.wantsCommitIndex ? self.node.cluster.newestIndex : nil
             let framing = ResponseFraming.protobuf(requestID: job.id, appliedIndex: applied, newest: newest)
-            sink.begin(framing, window: job.window, omitsResult: job.envelope.omitsResult)
+            sink.begin(framing, window: job.window, omitsResult: job.envelope.awaitsChange)
             let (body, settings) = (job.envelope.body, job.context(at: context.eventLoop.now))
             let isDone = try sink.session.run(kind, body: body, context: settings, sink: sink) {
                 $0.run(kind, body, framing, window: job.window, isCurrent: settings.isCurrent, response: &self.response)
@@ -263,7 +263,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     /// Responds, now or later, to a request that runs no statement.
     private func respondLocally(
-        to job: Machine.Job, respond: @escaping (ProtobufConnectionHandler, Response.AnyBody) -> Void
+        to job: Machine.Job, respond: @escaping (ProtobufConnectionHandler, Response.Body) -> Void
     ) {
         guard let context = self.context, let caller = self.caller else { return }
         let response: LocalResponse
@@ -286,7 +286,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
 
     private func send(
         _ response: LocalResponse, to job: Machine.Job,
-        respond: @escaping (ProtobufConnectionHandler, Response.AnyBody) -> Void
+        respond: @escaping (ProtobufConnectionHandler, Response.Body) -> Void
     ) {
         guard let context = self.context else { return }
         let later = NIOLoopBound((self, respond), eventLoop: context.eventLoop)
@@ -314,7 +314,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     /// Sends a copy of a database in several envelopes. `respond` sends the last one.
     private func send(
         _ dump: Result<any DumpSource, EngineError>, _ permit: DumpPermits.Permit?, to requestID: UInt64,
-        respond: @escaping (Response.AnyBody) -> Void
+        respond: @escaping (Response.Body) -> Void
     ) {
         guard let context = self.context else { return }
         switch dump {
@@ -348,7 +348,7 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
     // MARK: Responding
 
     /// Ends the running request of a slot with a response from the node itself.
-    private func finish(_ slot: Machine.Slot, with response: Response.AnyBody) {
+    private func finish(_ slot: Machine.Slot, with response: Response.Body) {
         guard self.context != nil, let job = self.machine.job(in: slot) else { return }
         self.write(response, to: job)
         self.startNext(in: slot)
@@ -396,14 +396,14 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
         self.closeIfDrained()
     }
 
-    private func write(_ response: Response.AnyBody, to job: Machine.Job) {
+    private func write(_ response: Response.Body, to job: Machine.Job) {
         let isFailure = if case .failure = response { true } else { false }
         self.node.metrics.requestFinished(job.envelope.kind, since: job.start, failed: isFailure)
         self.write(response, requestID: job.id)
     }
 
-    private func write(_ response: Response.AnyBody, requestID: UInt64) {
-        var envelope = Response(requestID: requestID, anyBody: self.node.namingLeader(in: response))
+    private func write(_ response: Response.Body, requestID: UInt64) {
+        var envelope = Response(requestID: requestID, body: self.node.namingLeader(in: response))
         switch response {
         case .server, .database: envelope.appliedIndex = self.node.cluster.appliedIndex.rawValue
         default: break

@@ -24,17 +24,17 @@ final class StatusOnlyHandler: ChannelInboundHandler {
         do {
             try self.decoder.process(buffer: self.unwrapInboundIn(data)) { envelope in
                 let request = try envelope.protobufMessage(Request.self)
-                guard let body = request.anyBody, case .status = body, let report = self.report.take() else {
+                guard let body = request.body, case .status = body, let report = self.report.take() else {
                     return context.close(promise: nil)
                 }
                 let caller = Caller(node: self.node, client: self.client, eventLoop: context.eventLoop)
                 NIOThreadPool.singleton.submit { [channel = context.channel] _ in
-                    let result = Result { () throws(EngineError) -> Response.AnyBody in
+                    let result = Result { () throws(EngineError) -> Response.Body in
                         try caller.authorize(body)
                         return caller.restricted(.status(StatusResponse(report: report())))
                     }
                     var bytes = ByteBuffer()
-                    bytes.writeEnvelope(Response(requestID: request.requestID, anyBody: result.response))
+                    bytes.writeEnvelope(Response(requestID: request.requestID, body: result.response))
                     channel.writeAndFlush(bytes, promise: nil)
                 }
             }

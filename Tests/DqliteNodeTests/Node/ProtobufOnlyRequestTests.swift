@@ -6,22 +6,16 @@ import NIOCore
 import TestTraits
 import Testing
 
-/// Operations that have both a request of their own, and the fields with which the clients of 0.3.0 ask for them.
+/// Requests that the dqlite encoding lacks.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
-struct DeprecatedFieldTests {
+struct ProtobufOnlyRequestTests {
     private static func response(to request: Request, on connection: TestConnection) async throws -> Response {
         try await connection.send(request)
         return try await connection.response()
     }
 
-    private static func ask(_ message: some AnyRequestMessage, _ connection: TestConnection) async throws -> Response {
-        try await self.response(to: Request(requestID: 1, anyBody: message.anyBody), on: connection)
-    }
-
-    private static func cluster(_ change: (inout ClusterRequest) -> Void) -> ClusterRequest {
-        var request = ClusterRequest(format: 1)
-        change(&request)
-        return request
+    private static func ask(_ message: some RequestMessage, _ connection: TestConnection) async throws -> Response {
+        try await self.response(to: Request(requestID: 1, body: message.body), on: connection)
     }
 
     private func withDatabase(_ body: @escaping @Sendable (TestConnection, DatabaseResponse) async throws -> Void)
@@ -37,48 +31,17 @@ struct DeprecatedFieldTests {
         }
     }
 
-    @Test func fieldsAndRequestsGetTheSameAnswer() async throws {
+    @Test func nodeReportsOnItself() async throws {
         try await self.withDatabase { connection, _ in
-            func servers(_ change: (inout ClusterRequest) -> Void) async throws -> ServersResponse {
-                guard case .servers(let servers) = try await Self.ask(Self.cluster(change), connection).body
-                else { throw Unexpected() }
-                #expect(servers.servers.count == 1)
-                return servers
-            }
-            let list = try await Self.ask(ListDatabasesRequest(), connection)
-            // A released program sees no body in a newer response.
-            #expect(list.listDatabases?.names == ["shop"] && list.body == nil)
-            let listed = try await servers { $0.listsDatabases = true }
-            #expect(listed.listsDatabases && listed.databases == ["shop"])
-
-            let report = try #require(try await Self.ask(StatusRequest(), connection).status).report
-            #expect(report.serving && report.databases.map(\.name) == ["shop"])
-            #expect(try await servers { $0.reportsStatus = true }.reports.map(\.serverID) == [report.serverID])
-
-            let copy = try #require(try await Self.ask(VerifyRequest(readsPages: true), connection).verify).copy
-            #expect(copy.databases.map(\.name) == ["shop"])
-            #expect(try await servers { ($0.reportsCopy, $0.copyIndex) = (true, copy.index) }.copies == [copy])
-
-            let version = try await Self.ask(RaiseVersionRequest(), connection).raiseVersion?.version
-            #expect(version == report.clusterVersion)
-            #expect(try await servers { $0.raiseVersion = true }.version == version)
-        }
-    }
-
-    @Test func fieldsThatContradictEachOtherAreRejected() async throws {
-        let piece = Upload(name: "other", fileID: 1, size: 8192)
-        let requests = [
-            Self.cluster { ($0.listsDatabases, $0.raiseVersion) = (true, true) },
-            Self.cluster { ($0.reportsStatus, $0.listsDatabases) = (true, true) },
-            Self.cluster { ($0.reportsCopy, $0.uploads) = (true, [piece]) },
-            Self.cluster { $0.uploads = [piece, piece] }, Self.cluster { $0.readsPages = true },
-        ]
-        try await self.withDatabase { connection, _ in
-            for request in requests {
-                guard case .failure(let failure) = try await Self.ask(request, connection).body
-                else { throw Unexpected() }
-                #expect(failure.code == 1005 && failure.outcome == .notCommitted && !failure.unknownRequest)
-            }
+            guard case .listDatabases(let list) = try await Self.ask(ListDatabasesRequest(), connection).body,
+                case .status(let status) = try await Self.ask(StatusRequest(), connection).body,
+                case .verify(let verify) = try await Self.ask(VerifyRequest(readsPages: true), connection).body,
+                case .raiseVersion(let raised) = try await Self.ask(RaiseVersionRequest(), connection).body
+            else { throw Unexpected() }
+            #expect(list.names == ["shop"])
+            #expect(status.report.serving && status.report.databases.map(\.name) == ["shop"])
+            #expect(verify.copy.databases.map(\.name) == ["shop"])
+            #expect(raised.version == status.report.clusterVersion)
         }
     }
 
@@ -91,7 +54,7 @@ struct DeprecatedFieldTests {
         }
     }
 
-    @Test func bothFormsResolveAWrite() async throws {
+    @Test func nodeResolvesAWrite() async throws {
         try await self.withDatabase { connection, opened in
             #expect(opened.features.contains(.resolve))
             let insert = "INSERT INTO t VALUES (7)"
@@ -107,13 +70,9 @@ struct DeprecatedFieldTests {
             }
             for (request, response) in writes {
                 let write = ResolveRequest(session: request.exactlyOnceSession, sequence: request.exactlyOnceSequence)
-                var new = Request(requestID: 1)
-                if case .rows = response.body { new.resolveRows = .init(write: write) } else { new.resolve = write }
-                var old = request
-                old.resolveAfter = 1
-                for form in [new, old] {
-                    #expect(try await Self.response(to: form, on: connection).body == response.body)
-                }
+                var question = Request(requestID: 1, body: .resolve(write))
+                if case .rows = response.body { question.body = .resolveRows(.init(write: write)) }
+                #expect(try await Self.response(to: question, on: connection).body == response.body)
             }
             let missing = try await Self.ask(
                 ResolveRequest(session: opened.exactlyOnceSession, sequence: 9), connection)
@@ -122,7 +81,7 @@ struct DeprecatedFieldTests {
         }
     }
 
-    @Test(arguments: [false, true]) func bothFormsAwaitAChange(isOld: Bool) async throws {
+    @Test func sessionAwaitsAChange() async throws {
         try await self.withDatabase { connection, _ in
             // A node responds to a write before it wakes the waiting sessions, so the last one must not concern `t`.
             for sql in ["CREATE TABLE other (a)", "INSERT INTO other VALUES (1)"] {
@@ -131,16 +90,15 @@ struct DeprecatedFieldTests {
             var request = Request(requestID: 5, sessionID: 1, readConsistency: .stale)
             (request.holdsSnapshot, request.body) = (true, .querySQL(QuerySQLRequest(sql: "SELECT * FROM t")))
             _ = try await Self.response(to: request, on: connection)
-            (request.holdsSnapshot, request.awaitsChange) = (false, isOld)
-            request.anyBody = isOld ? .execSQL(ExecSQLRequest()) : .awaitChange(AwaitChangeRequest())
+            request.holdsSnapshot = false
+            request.body = .awaitChange(AwaitChangeRequest())
             try await connection.send(request)
             #expect(try await Self.ask(LeaderRequest(), connection).requestID == 1)
             let responses = [
                 try await Self.ask(ExecSQLRequest(sql: "INSERT INTO t VALUES (1)"), connection),
                 try await connection.response(),
             ]
-            let expected: Response.Body = isOld ? .result(ResultResponse()) : .empty(EmptyResponse())
-            #expect(responses.first { $0.requestID == 5 }?.body == expected)
+            #expect(responses.first { $0.requestID == 5 }?.body == .empty(EmptyResponse()))
         }
     }
 
