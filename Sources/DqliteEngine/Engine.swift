@@ -139,7 +139,7 @@ package final class Engine: Sendable {
         self.pool = WorkerPool(
             maximumThreads: configuration.maximumThreads, preparationThreads: max(2, configuration.maximumThreads / 8),
             // A connection gets half of the quanta, which is enough for all CPUs.
-            longQueries: 2 * max(1, sysconf(CInt(_SC_NPROCESSORS_ONLN))),
+            longQueries: 2 * configuration.processors,
             maximumWaiting: configuration.maximumWaitingRequests, idleLimit: configuration.threadIdleLimit,
             maximumShortRead: configuration.maximumShortRead,
             maximumQuantum: configuration.definitions.isEmpty

@@ -14,6 +14,8 @@ package struct EngineConfiguration: Sendable {
     /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
     /// microseconds and do not wait for the disk. A write can wait for a few pages that are not in memory.
     package var callerMayRunSQL: @Sendable () -> Bool = { true }
+    /// The number of processors that the process may use.
+    package var processors: Int = 2
     /// The maximum number of commit groups that a database has in flight. A value above 1 helps if replication takes
     /// milliseconds.
     package var batchesInFlight = 1

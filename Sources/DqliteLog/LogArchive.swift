@@ -40,7 +40,7 @@ final class LogArchive: Sendable {
     private func chooseFolder(for segment: String) throws(FileError) -> String {
         guard let logID = Self.logID(ofSegment: segment) else { return self.path }
         // The ID itself must stay secret.
-        let name = "log-" + String(withUnsafeBytes(of: logID.littleEndian) { CRC32C.checksum($0) }, radix: 16)
+        let name = "log-" + String(withUnsafeBytes(of: logID.littleEndian) { CRC32C($0).value }, radix: 16)
         let names = try Files.names(in: self.path)
         let owner = names.filter { Segment.number($0) != nil }.max().map { Self.logID(ofSegment: self.path + "/" + $0) }
         return names.contains(name) || (owner != nil && owner != .some(logID)) ? self.path + "/" + name : self.path

@@ -62,7 +62,7 @@ struct Record: Sendable {
         }
         self.bodySize = bodySize
         var checksum = self.head.withUnsafeBytes {
-            BodyChecksum(UnsafeRawBufferPointer(rebasing: $0[Self.headerSize...]))
+            CRC32C(UnsafeRawBufferPointer(rebasing: $0[Self.headerSize...]))
         }
         if case .entries(let entries) = effect {
             for entry in entries { entry.data.withUnsafeBytes { checksum.update($0) } }
@@ -110,8 +110,7 @@ struct Record: Sendable {
 
     /// Returns the checksum of a header, excluding the field that contains the checksum.
     static func headerChecksum(_ header: UnsafeRawBufferPointer, logID: UInt64) -> UInt32 {
-        var checksum = CRC32C()
-        withUnsafeBytes(of: logID.littleEndian) { checksum.update($0) }
+        var checksum: CRC32C = withUnsafeBytes(of: logID.littleEndian) { CRC32C($0) }
         checksum.update(UnsafeRawBufferPointer(rebasing: header[4..<Self.headerSize]))
         return checksum.value
     }

@@ -27,7 +27,7 @@ struct SegmentCursor {
         let start = self.offset + Record.headerSize
         let end = start + roundedUpToWord(Int(header.bodySize))
         guard end <= self.bytes.count,
-            BodyChecksum(UnsafeRawBufferPointer(rebasing: self.bytes[start..<end])).value == header.bodyChecksum
+            CRC32C(UnsafeRawBufferPointer(rebasing: self.bytes[start..<end])).value == header.bodyChecksum
         else { return nil }
         self.offset = end
         return ValidRecord(

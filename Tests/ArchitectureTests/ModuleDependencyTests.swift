@@ -26,9 +26,7 @@ import Testing
         "DqliteLog": ["DqliteFiles", "CChecksum", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteWire"],
         "DqliteEngine": [
             "DqliteFiles", "CReplicaPager", "CSQLFunctions", "CDqliteSQLite", "DqliteProtocol", "DqliteRaft",
-            "DqliteSQL",
-            "DqliteThreads",
-            "DqliteWire", "CChecksum",
+            "DqliteSQL", "DqliteThreads", "DqliteWire", "CChecksum", "DequeModule",
         ],
         "DqliteNode": [
             "DqliteFiles", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol",

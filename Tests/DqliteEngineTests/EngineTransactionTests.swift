@@ -1,3 +1,4 @@
+import DequeModule
 import DqliteProtocol
 import Synchronization
 import TestTraits
@@ -245,7 +246,7 @@ extension TestSession {
     func waitUntilQueued() {
         let limit = ContinuousClock.now + .seconds(30)
         while !self.session.database.state.withLock({ state in
-            (0..<state.queue.waiters.count).contains { state.queue.waiters[$0].owner == self.session.number }
+            state.queue.waiters.contains { $0.owner == self.session.number }
         }) {
             guard ContinuousClock.now < limit else {
                 Issue.record("the session did not wait for the write lock")

@@ -1,3 +1,4 @@
+import DequeModule
 import DqliteRaft
 import TestTraits
 import Testing
@@ -22,7 +23,7 @@ import Testing
         return queue
     }
 
-    private func order(_ queue: WriterQueue) -> [UInt64] { (0..<queue.waiters.count).map { queue.waiters[$0].owner } }
+    private func order(_ queue: WriterQueue) -> [UInt64] { queue.waiters.map(\.owner) }
 
     @Test func turnPassesOthersButNoWriteOfItsOwnClient() {
         var queue = self.queue([(other, true), (own, true), (other, false), (own, true), (own, false), (own, true)])

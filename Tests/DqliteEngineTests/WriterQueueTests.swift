@@ -50,25 +50,4 @@ struct WriterQueueTests {
         #expect(queue.expire(now: self.start + .seconds(7)).first?.held == .seconds(3))
         #expect(queue.leave(2, now: self.start) == nil)
     }
-
-    @Test("a queue keeps its order when it grows and wraps around")
-    func wrapAround() {
-        var queue = Queue<Int>()
-        var next = 0
-        var expected = 0
-        for round in 0..<100 {
-            for _ in 0...(round % 7) {
-                queue.append(next)
-                next += 1
-            }
-            for _ in 0...(round % 5) where !queue.isEmpty {
-                #expect(queue.first == expected)
-                let element = queue.popFirst()
-                #expect(element == expected)
-                expected += 1
-            }
-        }
-        queue.removeAll { $0 % 2 == 0 }
-        while let element = queue.popFirst() { #expect(element % 2 == 1) }
-    }
 }

@@ -59,10 +59,14 @@ import Testing
         var random = SeededRandom(seed: 1)
         let bytes = (0..<100).map { _ in UInt8(random.below(256)) }
         for start in 0...8 {
+            // The definition of the checksum, one bit at a time.
+            let expected = ~bytes[start...].reduce(~UInt32(0)) { crc, byte in
+                (0..<8).reduce(crc ^ UInt32(byte)) { crc, _ in crc & 1 == 1 ? (crc >> 1) ^ 0x82f6_3b78 : crc >> 1 }
+            }
             for split in start...100 {
-                var checksum = bytes[start..<split].withUnsafeBytes { BodyChecksum($0) }
+                var checksum = bytes[start..<split].withUnsafeBytes { CRC32C($0) }
                 bytes[split...].withUnsafeBytes { checksum.update($0) }
-                #expect(checksum.value == CRC32C.checksum(Array(bytes[start...])))
+                #expect(checksum.value == expected)
             }
         }
     }
@@ -75,13 +79,5 @@ import Testing
         #expect(CRC32C.checksum([UInt8](0..<32)) == 0x46dd_794e)
         #expect(CRC32C.checksum((0..<32).reversed()) == 0x113f_db5c)
         #expect(CRC32C.checksum([]) == 0)
-        // The checksum does not depend on how the bytes are split.
-        let bytes = (0..<100).map { UInt8($0 * 5 & 0xff) }
-        for split in 0...100 {
-            var checksum = CRC32C()
-            bytes[..<split].withUnsafeBytes { checksum.update($0) }
-            bytes[split...].withUnsafeBytes { checksum.update($0) }
-            #expect(checksum.value == CRC32C.checksum(bytes))
-        }
     }
 }

@@ -3,14 +3,6 @@ import DqliteThreads
 import NIOCore
 import NIOPosix
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
-
 /// Runs the closures that can hold a write lock, so that they do not wait behind the program's other tasks (rule 90).
 ///
 /// Its threads run nothing but jobs of tasks, in the order of their arrival. They start when needed, and last as long
@@ -28,7 +20,7 @@ package final class ClosureExecutor: TaskExecutor {
 
     /// Closures also compute before they have the lock, and in child tasks, so they need all processors. With twice as
     /// many threads, such child tasks were a tenth slower.
-    package static let maximumThreads: Int = max(2, sysconf(CInt(_SC_NPROCESSORS_ONLN)))
+    package static let maximumThreads: Int = max(2, System.coreCount)
 
     /// The executor of all clients' transactions.
     static let forTransactions = ClosureExecutor.start()

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteRaft
 internal import Synchronization
 
@@ -55,7 +56,7 @@ extension Database {
     /// Whether such a transaction waits for the write lock.
     var hasAdmittedWaiter: Bool {
         self.state.withLock { state in
-            (0..<state.queue.waiters.count).contains { state.admission.open.contains(state.queue.waiters[$0].owner) }
+            state.queue.waiters.contains { state.admission.open.contains($0.owner) }
         }
     }
 

@@ -1,5 +1,6 @@
 internal import CDqliteSQLite
 internal import CReplicaPager
+internal import DequeModule
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteThreads

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import Synchronization
@@ -9,7 +10,7 @@ extension Database {
         let queue = self.state.withLock { $0.queue }
         let now = self.parts.clock.now
         var waits: [UInt64: Instant] = [:]
-        for index in 0..<queue.waiters.count { waits[queue.waiters[index].owner] = queue.waiters[index].since }
+        for waiter in queue.waiters { waits[waiter.owner] = waiter.since }
         return sessions.map { session in
             var report = session.report(now: now, withStatement: withStatements)
             if let holder = queue.holder, holder.owner == session.number {

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import Synchronization
 
 /// A serial queue that runs a database's transactions on its overlay. A pool thread processes the queue.
@@ -7,7 +8,7 @@ internal import Synchronization
 /// necessary.
 final class Lane: Job {
     private struct State {
-        var queue = Queue<any DatabaseSession>()
+        var queue = Deque<any DatabaseSession>()
         /// Whether a thread is processing the queue or was requested.
         var isScheduled = false
         /// Whether to maintain the overlay even if no session is in the queue.

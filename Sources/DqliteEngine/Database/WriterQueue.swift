@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteRaft
 internal import DqliteThreads
 
@@ -47,7 +48,7 @@ struct WriterQueue {
     private(set) var holder: (owner: Owner, since: Instant)?
     /// See ``Waiter/isInTurn``.
     private(set) var isHolderInTurn = false
-    var waiters = Queue<Waiter>()
+    var waiters = Deque<Waiter>()
     private var lastTicket: Ticket = 0
     var backlog = Backlog()
     /// The waiters that an overload has removed. Tell their sessions, and empty this list.

@@ -1,7 +1,7 @@
+internal import CChecksum
 internal import CDqliteSQLite
 internal import DqliteFiles
 internal import DqliteProtocol
-internal import DqliteWire
 
 #if canImport(Glibc)
     internal import Glibc
@@ -143,16 +143,16 @@ final class LoadedExtension: @unchecked Sendable {
     }
 
     private static func checksum(of path: String) throws(EngineError) -> UInt64 {
-        var checksum = CRC32C()
+        var checksum: UInt32 = ~0
         do throws(FileError) {
             let file = try OpenFile(path, .noWait)
             guard try FileStatus(of: file).kind == .regular else { throw .changed(path, "it is not a regular file") }
             while case let bytes = try file.next(1 << 16), !bytes.isEmpty {
-                bytes.withUnsafeBytes { checksum.update($0) }
+                checksum = dq_crc32c(checksum, bytes, bytes.count)
             }
         } catch {
             throw Definitions.mistake("cannot load the extension \(path): \(error.reason)")
         }
-        return UInt64(checksum.value)
+        return UInt64(~checksum)
     }
 }

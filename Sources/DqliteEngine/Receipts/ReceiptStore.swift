@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteProtocol
 internal import DqliteRaft
 internal import DqliteWire
@@ -30,7 +31,7 @@ final class ReceiptStore: Sendable {
 
     /// The items of consecutive entries.
     private struct Items {
-        private var items = Queue<Item>()
+        private var items = Deque<Item>()
         private var size = 0
 
         /// Returns the index of the newest item that was removed to make space, if any.

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteRaft
 
 /// The client and the database for which a job runs.
@@ -31,9 +32,9 @@ struct FairQueue<Element> {
     private let threadsOfDatabase: Int?
     private let reservedThreads: Int
     private let maximumTime: Duration
-    private var lines: [ObjectIdentifier: Queue<(element: Element, database: ObjectIdentifier)>] = [:]
+    private var lines: [ObjectIdentifier: Deque<(element: Element, database: ObjectIdentifier)>] = [:]
     /// The connections with waiting jobs, in the order in which they are served.
-    private var rotation = Queue<ObjectIdentifier>()
+    private var rotation = Deque<ObjectIdentifier>()
     private var running: [Running] = []
     private var lastNumber: UInt64 = 0
     /// The numbers of threads that each connection and each database uses.
@@ -55,7 +56,7 @@ struct FairQueue<Element> {
 
     mutating func append(_ element: Element, for owner: JobOwner) {
         if self.lines[owner.connection] == nil { self.rotation.append(owner.connection) }
-        self.lines[owner.connection, default: Queue()].append((element, owner.database))
+        self.lines[owner.connection, default: Deque()].append((element, owner.database))
         self.count += 1
     }
 

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import DqliteRaft
 internal import DqliteThreads
 
@@ -43,7 +44,7 @@ final class WorkerPool: @unchecked Sendable {
     private let isStepped: Bool
     private let condition = Condition()
     /// The jobs without an owner.
-    private var queue = Queue<any Job>()
+    private var queue = Deque<any Job>()
     private var preparations: FairQueue<any Job>
     private var queries: FairQueue<any Job>
     /// The long queries, which share the processors. They keep their threads while they wait.

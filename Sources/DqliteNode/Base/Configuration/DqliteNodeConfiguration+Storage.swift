@@ -8,6 +8,7 @@ extension DqliteNodeConfiguration {
     /// Returns the configuration of a node's engine with databases in `directory`.
     func engine(of id: NodeID, in directory: String) -> EngineConfiguration {
         var engine = EngineConfiguration(directory: directory)
+        engine.processors = max(1, System.coreCount)
         engine.writeTimeout = self.timeouts.write
         engine.maximumDatabases = self.limits.databases
         if self.storage.maximumSQLMemory > 0 { engine.idleMemory = self.storage.maximumSQLMemory / 16 * 3 }

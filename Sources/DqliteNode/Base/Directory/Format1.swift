@@ -1,3 +1,4 @@
+import DqliteLog
 import DqliteProtocol
 import DqliteRaft
 import DqliteWire

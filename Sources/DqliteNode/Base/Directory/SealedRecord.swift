@@ -1,4 +1,5 @@
 import DqliteFraming
+import DqliteLog
 import DqliteProtocol
 import DqliteWire
 import NIOCore

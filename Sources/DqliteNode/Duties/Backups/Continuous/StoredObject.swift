@@ -102,7 +102,7 @@ struct StoredObject: Sendable {
     }
 
     static func checksum(of bytes: [UInt8], from start: Int = 0) -> UInt32 {
-        bytes[start...].withUnsafeBytes { BodyChecksum($0).value }
+        bytes[start...].withUnsafeBytes { CRC32C($0).value }
     }
 }
 
