@@ -62,7 +62,7 @@ check-schema: ## Check that schema/ is compatible with the released protocol
 	@scripts/install-dependencies protobuf
 	@scripts/check-schema --strict
 
-check-api: ## Check that the public API is compatible with the releases
+check-api: ## Check that the public API is compatible with the last release
 	@scripts/install-dependencies sqlite protobuf python
 	@scripts/check-api
 
