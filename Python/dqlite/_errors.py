@@ -116,7 +116,6 @@ _TERMS = {
     "DQLITE_CLIENT_CALL_TIMEOUT_MS": "the call timeout, Connection.timeout",
     "DQLITE_CLIENT_LIVENESS_TIMEOUT_MS": "the liveness timeout",
     "; that limit grows from DQLITE_CLIENT_PROBE_TIMEOUT_MS": "",
-    "too old for DQLITE_CLIENT_SESSION": "too old for this package",
     "a callback cannot": "a function in write() or read() cannot",
     "dqlite_client_": "",
 }

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 // See "Failures" in docs/protocol.md.
-enum { ABORT = 4, ABORT_ROLLBACK = 516, MALFORMED = 1005, NOT_LEADER = 10250, LEADERSHIP_LOST = 10506 };
+enum { ABORT = 4, ABORT_ROLLBACK = 516, NOT_LEADER = 10250, LEADERSHIP_LOST = 10506 };
 
 int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     va_list arguments;
@@ -52,10 +52,7 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
     } else if (failure->code == ABORT_ROLLBACK) {
         code = DQLITE_CLIENT_TRANSACTION_ENDED;
     }
-    // Nodes up to 0.3.0 say this only in the message.
-    bool is_unknown =
-        failure->unknown_request || (failure->code == MALFORMED && strstr(failure->message, "unrecognized request"));
-    const char *advice = is_unknown ? "; the node is older than this client, so upgrade it" : "";
+    const char *advice = failure->unknown_request ? "; the node is older than this client, so upgrade it" : "";
     dqlc_fail(error, code, "%s%s", failure->message, advice);
     // A node uses the code 0 for SQL without a statement, but programs expect that 0 means success.
     error->sqlite_code = failure->code == 0 || failure->code > INT_MAX ? 1 : (int)failure->code;
@@ -104,7 +101,6 @@ int dqlite_client_error_outcome(const dqlite_client *client) {
 }
 
 int dqlite_client_error_is_overload(const dqlite_client *client) {
-    // Nodes up to 0.5.0 also refuse the rest of a script, whose first statements are committed.
     return client && client->error.is_overload && dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED;
 }
 

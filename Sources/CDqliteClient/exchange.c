@@ -70,12 +70,6 @@ int dqlc_send(dqlite_client *client, Dqlite__Request *request) {
         link->needs_heartbeats = true;
         link->next_heartbeat = dqlc_now() + link->heartbeat_interval;
     }
-    // An older node ignores the token, so it has to ask the leader.
-    if (!link->serves_local_reads) request->maximum_staleness_ms = 0;
-    if (request->holds_snapshot && !link->serves_local_reads) {
-        return dqlc_fail(
-            &client->error, DQLITE_CLIENT_ERROR, "the node is too old for read-only transactions, so upgrade it");
-    }
     int status = dqlc_link_queue(link, request, &client->error);
     client->call.request_id = request->request_id;
     client->call.window = DQLC_WINDOW;

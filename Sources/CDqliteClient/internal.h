@@ -173,8 +173,7 @@ struct dqlc_link {
     // The last applied index in a response, and when it arrived.
     uint64_t applied_index;
     int64_t applied_time;
-    // The node reports these when it opens the database.
-    bool serves_local_reads, knows_resolve, knows_await_change, knows_batches, reports_ends, reports_session_state;
+    // The node reports these two when it opens the database.
     bool has_transparent_batches;
     int64_t heartbeat_interval;
     // Whether a transaction needs heartbeats, and when the next one is due.
@@ -214,7 +213,7 @@ struct dqlc_sql_traits {
     bool ends_transaction;
     // Whether the text is the ROLLBACK of a callback, whose response has to confirm all earlier ones.
     bool confirms;
-    // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING. Older nodes need this.
+    // Whether the first statement is an INSERT, UPDATE, or DELETE, and whether it has RETURNING.
     bool changes_rows, may_return_rows;
     // Whether the first statement may wait for the write lock and has no rows, like BEGIN or CREATE.
     bool locks_without_rows;
@@ -474,7 +473,7 @@ void dqlc_end_transaction(dqlite_client *client);
 // Rolls back the open transaction, and leaves the client's error unchanged.
 void dqlc_roll_back(dqlite_client *client, int64_t deadline);
 // Fails if the script that has just succeeded has left a transaction open in its session.
-int dqlc_check_script(dqlite_client *client, uint64_t session_id);
+int dqlc_check_script(dqlite_client *client);
 // Resets the statements of the transaction whose rows are being read.
 void dqlc_reset_readers(dqlite_client *client);
 // Makes the next step of those statements fail whose rows may show changes that are rolled back.

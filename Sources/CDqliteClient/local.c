@@ -63,18 +63,11 @@ void dqlc_end_watch(dqlite_client *client) {
 // Turns the transaction into a wait for a change.
 static void begin_watch(dqlite_client *client) {
     Dqlite__AwaitChangeRequest await = DQLITE__AWAIT_CHANGE_REQUEST__INIT;
-    Dqlite__ExecSQLRequest nothing = DQLITE__EXEC_SQLREQUEST__INIT;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.session_id = client->transaction;
     request.read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
-    if (client->link && client->link->knows_await_change) {
-        request.body_case = DQLITE__REQUEST__BODY_AWAIT_CHANGE;
-        request.await_change = &await;
-    } else {
-        request.awaits_change = true;
-        request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
-        request.exec_sql = &nothing;
-    }
+    request.body_case = DQLITE__REQUEST__BODY_AWAIT_CHANGE;
+    request.await_change = &await;
     dqlc_notify(client, &request);
     client->watch = (struct dqlc_watch){client->transaction, request.request_id, 0, dqlc_now() + PROBE_INTERVAL};
     client->transaction = 0;

@@ -136,9 +136,7 @@ static bool can_be_checked(const struct dqlc_optimistic *run) {
 static bool needs_lock(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (error->outcome != DQLITE_CLIENT_NOT_COMMITTED) return false;
-    // A leader without this feature does not know the request.
-    return error->sqlite_code == CHANGED_READ || error->code == DQLITE_CLIENT_TOO_BIG ||
-           (client->link && !client->link->reports_ends);
+    return error->sqlite_code == CHANGED_READ || error->code == DQLITE_CLIENT_TOO_BIG;
 }
 
 // Sets `*status` and returns true, unless the callback has to run with the lock.

@@ -30,9 +30,6 @@ static bool is_resolvable(const dqlite_client *client) {
     if (client->call.cancellation || client->is_in_doubt) return false;
     // The request has changed only the session, which would end if the client asked.
     if (client->session && client->link && client->call.has_end && !client->call.has_committed) return false;
-    // An older node says "unknown" for any error in a script's own transaction.
-    bool is_sql_error = error->code == DQLITE_CLIENT_ERROR && error->sqlite_code != DQLC_INTERRUPT;
-    if (client->call.is_script && is_sql_error) return false;
     // A node that stops interrupts the rows of a committed write.
     return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
            (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
@@ -111,9 +108,6 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_link *link = client->link;
-    if (request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH && !link->knows_batches) {
-        return dqlc_fail(&client->error, DQLITE_CLIENT_ERROR, "the leader is too old for batches, so upgrade it");
-    }
     if (is_exactly_once && link->write_session) {
         request->exactly_once_session = link->write_session;
         request->exactly_once_sequence = link->last_request_id + 1;
@@ -133,16 +127,6 @@ static int ask_for_receipt(
     Dqlite__Request request = *write;
     request.session_id = 0;
     request.in_transaction = request.sends_heartbeats = request.accepts_early_response = false;
-    if (!client->link->knows_resolve) {
-        // Such a node knows no batches, but returns their receipts for any query.
-        Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
-        if (request.body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH) {
-            request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
-            request.query_sql = &query;
-        }
-        request.resolve_after = origin.floor > 0 ? origin.floor : 1;
-        return exchange(client, &request, response);
-    }
     request.exactly_once_session = request.exactly_once_sequence = 0;
     if (client->call.expected == DQLITE__RESPONSE__BODY_ROWS) {
         request.body_case = DQLITE__REQUEST__BODY_RESOLVE_ROWS;
@@ -282,7 +266,7 @@ int dqlc_run(
     }
     if (client->call.is_script) {
         if (status == DQLITE_CLIENT_OK) {
-            status = dqlc_check_script(client, request->session_id);
+            status = dqlc_check_script(client);
             if (status != DQLITE_CLIENT_OK) dqlc_response_free(*response);
         }
         dqlc_close_session(client, request->session_id);

@@ -86,7 +86,7 @@ static int start(dqlite_client_stmt *stmt) {
     if (status != DQLITE_CLIENT_OK) return status;
     status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
     if (status != DQLITE_CLIENT_OK) return status;
-    // Only the last part has the counts, or none if the node is older. Those of an earlier statement would mislead.
+    // Only the last part has the counts. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.
     Dqlite__RowsResponse *rows = stmt->part->rows;
@@ -201,10 +201,6 @@ static int check_reader(dqlite_client_stmt *stmt) {
             "the statement has started outside the callback, so a second run would miss rows; reset it first");
     }
     if (stmt->is_undone) return end(stmt, fail_rolled_back(&client->error, "its rows may show undone changes"));
-    // Version 0.7.0 started such a query again, and SQLite continues it. Either could be what the program expects.
-    if (session && client->transaction && !client->renewal.setup) {
-        return end(stmt, fail_rolled_back(&client->error, "another transaction has begun"));
-    }
     return DQLITE_CLIENT_OK;
 }
 
@@ -213,7 +209,7 @@ int dqlite_client_step(dqlite_client_stmt *stmt) {
     int status = stmt->part ? check_reader(stmt) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) return status;
     if (stmt->traits.changes_rows && !stmt->traits.may_return_rows) {
-        // With this request, an older node sends the counts too.
+        // Unlike a query, this request has a time limit, by which the node recognizes an overload.
         status = dqlite_client_execute(stmt);
         return status == DQLITE_CLIENT_OK ? DQLITE_CLIENT_DONE : status;
     } else if (!stmt->part) {

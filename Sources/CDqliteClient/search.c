@@ -158,13 +158,6 @@ static void remember_node(struct dqlc_link *link, const Dqlite__DatabaseResponse
     link->round_trip = dqlc_now() - link->members_time;
     link->write_session = opened->exactly_once_session;
     link->cluster = opened->cluster_number;
-    link->serves_local_reads = opened->serves_local_reads || has_feature(opened, DQLITE__FEATURE__FEATURE_LOCAL_READS);
-    link->knows_resolve = has_feature(opened, DQLITE__FEATURE__FEATURE_RESOLVE);
-    link->knows_await_change = has_feature(opened, DQLITE__FEATURE__FEATURE_AWAIT_CHANGE);
-    link->knows_batches = has_feature(opened, DQLITE__FEATURE__FEATURE_ATOMIC_BATCH);
-    // StatementEnd has no feature of its own, but came with this one.
-    link->reports_ends = has_feature(opened, DQLITE__FEATURE__FEATURE_CHECKED_READS);
-    link->reports_session_state = has_feature(opened, DQLITE__FEATURE__FEATURE_SESSION_STATE);
     link->has_transparent_batches = has_feature(opened, DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES);
     uint64_t interval = opened->heartbeat_interval_ms;
     link->heartbeat_interval = interval == 0 ? 0 : interval < 10 ? 10 : interval > 60000 ? 60000 : (int64_t)interval;
@@ -186,6 +179,12 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
     if (status == DQLITE_CLIENT_OK) {
         const Dqlite__Response *opened = probe->responses[ASK_OPEN];
         if (opened->body_case == DQLITE__RESPONSE__BODY_DATABASE) {
+            // A node with this feature has all others that the client cannot do without.
+            if (!has_feature(opened->database, DQLITE__FEATURE__FEATURE_SESSION_STATE)) {
+                return dqlc_fail(
+                    &client->error, DQLITE_CLIENT_ERROR, "the node at %s is too old for this client; upgrade the node",
+                    probe->address);
+            }
             remember_node(probe->link, opened->database);
             client->link = probe->link;
             probe->link = NULL;

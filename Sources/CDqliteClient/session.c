@@ -84,17 +84,13 @@ static int run_setup(dqlite_client *client) {
 
 static int set_up(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal, earlier = *renewal;
-    bool is_renewal = client->has_used_session, has_reports = client->link->reports_session_state;
-    if (is_renewal && !has_reports) {
-        renewal->holds_more = true;
-        return dqlc_fail_session(client, NULL);
-    }
+    bool is_renewal = client->has_used_session;
     renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
     int status = run_setup(client);
     if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
         renewal->version = renewal->state.version;
-        renewal->holds_more = !has_reports;
+        renewal->holds_more = false;
         if (is_renewal) renewal->state = earlier.state;
         return status;
     }
@@ -112,10 +108,6 @@ int dqlc_open_session(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (client->link->session == client->session) {
         return renewal->needs_counts ? dqlc_send_counts(client, &renewal->state) : DQLITE_CLIENT_OK;
-    }
-    if (!client->link->reports_ends) {
-        return dqlc_fail(
-            &client->error, DQLITE_CLIENT_ERROR, "the leader is too old for DQLITE_CLIENT_SESSION, so upgrade it");
     }
     if (!renewal->setup) renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
     int status = renewal->setup ? set_up(client) : DQLITE_CLIENT_OK;

@@ -81,24 +81,13 @@ void dqlc_note_cause(dqlite_client *client) {
     }
 }
 
-int dqlc_check_script(dqlite_client *client, uint64_t session_id) {
-    struct dqlc_call script = client->call;
-    int outcome = script.has_committed ? DQLITE_CLIENT_COMMITTED : DQLITE_CLIENT_NOT_COMMITTED;
-    if (!script.has_end) {
-        // An older node does not say that, but ROLLBACK fails without a transaction.
-        struct dqlc_error error = client->error;
-        struct dqlc_sql_traits harmless = {.only_reads = true};
-        script.is_in_transaction =
-            client->link && dqlc_execute(client, session_id, "ROLLBACK", harmless) == DQLITE_CLIENT_OK;
-        client->error = error;
-        outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
-    }
-    if (!script.is_in_transaction) return DQLITE_CLIENT_OK;
+int dqlc_check_script(dqlite_client *client) {
+    if (!client->call.has_end || !client->call.is_in_transaction) return DQLITE_CLIENT_OK;
     dqlc_fail(
         &client->error, DQLITE_CLIENT_ERROR,
         "the script has left a transaction open, which was rolled back; end it with COMMIT, or use "
         "dqlite_client_begin() or DQLITE_CLIENT_SESSION");
-    client->error.outcome = outcome;
+    if (client->call.has_committed) client->error.outcome = DQLITE_CLIENT_COMMITTED;
     return client->error.code;
 }
 

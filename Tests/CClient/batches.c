@@ -62,13 +62,6 @@ static void unbound_statement_is_not_added(dqlite_client *client, dqlite_client_
     dqlite_client_finalize(stmt);
 }
 
-static void old_leader_is_named_as_the_reason(dqlite_client *client, dqlite_client_batch *batch) {
-    add_transfer(client, batch, 60);
-    FAILS(dqlite_client_batch_run(batch), ERROR, NOT_COMMITTED, "too old for batches");
-    CHECK(dqlite_client_batch_failed_statement(batch) == -1);
-    CHECK(integer(client, "SELECT balance FROM account WHERE id = 2") == 0);
-}
-
 static int drop_index(void *context) {
     dqlite_client *client = context;
     if (dqlite_client_transaction_state(client) == DQLITE_CLIENT_NO_TRANSACTION) return 0;
@@ -99,14 +92,10 @@ void test_batches(const char *addresses) {
                 "INSERT INTO account VALUES (1, 'payer', 100), (2, 'payee', 0)"));
     dqlite_client_batch *batch;
     OK(dqlite_client_batch_new(client, &batch));
-    if (!has_batches()) {
-        RUN(old_leader_is_named_as_the_reason, client, batch);
-    } else {
-        RUN(batch_is_all_or_nothing, client, batch);
-        RUN(failed_batch_leaves_its_transaction_open, client, batch);
-        RUN(results_may_exceed_the_window, client, batch);
-        if (!has_old_nodes()) RUN(plan_is_that_of_the_batch, client, batch, addresses);
-    }
+    RUN(batch_is_all_or_nothing, client, batch);
+    RUN(failed_batch_leaves_its_transaction_open, client, batch);
+    RUN(results_may_exceed_the_window, client, batch);
+    RUN(plan_is_that_of_the_batch, client, batch, addresses);
     RUN(unbound_statement_is_not_added, client, batch);
     dqlite_client_close(client);
     CHECK(dqlite_client_batch_run(batch) == DQLITE_CLIENT_MISUSE);

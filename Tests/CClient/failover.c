@@ -27,7 +27,7 @@ static void *write_until_done(void *argument) {
         CHECK(id < MAXIMUM_WRITES);
         OK(dqlite_client_bind_int64(insert, 1, id));
         int status = uses_transactions ? dqlite_client_begin(client, mode) : DQLITE_CLIENT_OK;
-        if (writer == 4 && has_batches()) {
+        if (writer == 4) {
             dqlite_client_batch_clear(batch);
             OK(dqlite_client_batch_add(batch, insert, 1));
             OK(dqlite_client_batch_run(batch));

@@ -338,12 +338,18 @@ static void early_responses_end_before_the_commit(void) {
 }
 
 static void old_node_is_named(void) {
+    // A DatabaseResponse with the features 1 to 7.
+    struct mock old = {.kind = OPEN, BYTES("\x0e\x08\x7e\xc2\x01\x09\x3a\x07\1\2\3\4\5\6\7")};
+    dqlite_client *client = start(&old);
+    FAILS(dqlite_client_exec(client, WRITE), ERROR, NOT_COMMITTED, "too old for this client; upgrade the node");
+    CHECK(strstr(dqlite_client_error_message(client), old.address) && !dqlite_client_error_is_temporary(client));
+    CHECK(old.requests == 1 && !dqlite_client_leader_address(client));
+    stop(&old, client);
+
     struct mock mock = {.kind = EXEC, .failure = failure(1005, 1)};
-    mock.failure.message = "unrecognized request type";
-    dqlite_client *client = start(&mock);
+    mock.failure.unknown_request = true;
+    client = start(&mock);
     FAILS(dqlite_client_exec(client, WRITE), ERROR, NOT_COMMITTED, "older than this client");
-    OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
-    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "too old for DQLITE_CLIENT_SESSION");
     stop(&mock, client);
 }
 

@@ -6,7 +6,7 @@
 _Atomic enum loss loss;
 const char *marker;
 dqlite_client *impatient;
-bool is_only_late, hides_session_state;
+bool is_only_late;
 static _Atomic int last_socket;
 
 static char *find(const void *bytes, size_t size, const char *text) {
@@ -24,9 +24,6 @@ static void *lossy_open(void *context, int socket, const char *address) {
 static int64_t lossy_read(void *stream, void *bytes, size_t size) {
     ssize_t count = recv((int)(intptr_t)stream, bytes, size, loss == NEXT_BYTES ? MSG_PEEK : 0);
     if (count < 0) return errno == EAGAIN ? DQLITE_CLIENT_WANT_READ : DQLITE_CLIENT_IO_FAILED;
-    // In the list of features, repeat number 7 in place of number 9.
-    char *features = hides_session_state ? find(bytes, (size_t)count, "\5\6\7\11") : NULL;
-    if (features) features[3] = 7;
     if (loss != NEXT_BYTES) return count;
     loss = NOTHING;
     if (impatient) dqlite_client_interrupt(impatient);

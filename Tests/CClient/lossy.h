@@ -14,8 +14,6 @@ extern const char *marker;
 // A client to interrupt when that response has arrived, and whether it then still gets the response.
 extern dqlite_client *impatient;
 extern bool is_only_late;
-// Whether the nodes seem to lack FEATURE_SESSION_STATE.
-extern bool hides_session_state;
 
 void make_lossy(dqlite_client *client);
 // Breaks the connection of the last request now.

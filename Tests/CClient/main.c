@@ -66,14 +66,6 @@ static int open_files(void) {
     return count;
 }
 
-bool has_old_nodes(void) {
-    return getenv("OLD_NODES") != NULL;
-}
-
-bool has_batches(void) {
-    return !has_old_nodes() || strcmp(getenv("OLD_NODES"), "0.3.0") != 0;
-}
-
 int main(int argc, char **argv) {
     int files = open_files();
     if (argc == 2 && strcmp(argv[1], "mocks") == 0) {
@@ -85,16 +77,16 @@ int main(int argc, char **argv) {
         test_statements(argv[2]);
         test_reading(argv[2]);
         test_scripts(argv[2]);
-        if (!has_old_nodes()) test_sessions(argv[2]);
-        if (!has_old_nodes()) test_renewal(argv[2]);
-        if (!has_old_nodes()) test_callbacks(argv[2]);
-        if (!has_old_nodes()) test_optimistic(argv[2]);
+        test_sessions(argv[2]);
+        test_renewal(argv[2]);
+        test_callbacks(argv[2]);
+        test_optimistic(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
         test_failover(argv[2]);
-        if (!has_old_nodes()) test_ledger(argv[2]);
+        test_ledger(argv[2]);
         test_live(argv[2], true);
     } else if (argc == 3 && strcmp(argv[1], "limits") == 0) {
         RUN(test_repetition_in_one_session, argv[2]);

@@ -27,10 +27,21 @@ static void transmit_response(struct mock *mock, int socket, const Dqlite__Respo
     transmit(mock, socket, bytes, 2 + size);
 }
 
+static void respond_to_open(struct mock *mock, int socket, const Dqlite__Request *request) {
+    Dqlite__DatabaseResponse database = DQLITE__DATABASE_RESPONSE__INIT;
+    database.n_features = 1;
+    database.features = (Dqlite__Feature[]){DQLITE__FEATURE__FEATURE_SESSION_STATE};
+    Dqlite__Response response = DQLITE__RESPONSE__INIT;
+    response.request_id = request->request_id;
+    response.body_case = DQLITE__RESPONSE__BODY_DATABASE;
+    response.database = &database;
+    transmit_response(mock, socket, &response);
+}
+
 static void respond_normally(struct mock *mock, int socket, const Dqlite__Request *request) {
+    if (request->body_case == DQLITE__REQUEST__BODY_OPEN) respond_to_open(mock, socket, request);
     // By the number of the request: the number of its response. All responses are empty messages.
-    static const uint8_t kinds[] = {
-        [12] = 28, [20] = 21, [23] = 24, [24] = 25, [27] = 28, [28] = 26, [29] = 27, [36] = 23};
+    static const uint8_t kinds[] = {[12] = 28, [20] = 21, [24] = 25, [27] = 28, [28] = 26, [29] = 27, [36] = 23};
     unsigned kind = request->body_case < sizeof kinds ? kinds[request->body_case] : 0;
     uint64_t id = request->request_id;
     uint8_t bytes[] = {6, 0x08, (uint8_t)(id | 0x80), (uint8_t)(id >> 7), (uint8_t)(kind << 3 | 2), 1, 0};

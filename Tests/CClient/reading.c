@@ -27,8 +27,8 @@ static void counts_describe_the_last_write(dqlite_client *client, sqlite3 *plain
     OK(dqlite_client_commit(client));
     CHECK(integer(client, "WITH a AS (SELECT replace FROM t) SELECT replace(replace, 5, 6) + 0 FROM a") == 6);
     CHECK(integer(client, "INSERT INTO t (id) VALUES (3) RETURNING id") == 3);
-    CHECK(dqlite_client_changes(client) == (has_old_nodes() ? -1 : 1));
-    CHECK(dqlite_client_last_insert_rowid(client) == (has_old_nodes() ? 0 : 3));
+    CHECK(dqlite_client_changes(client) == 1);
+    CHECK(dqlite_client_last_insert_rowid(client) == 3);
 }
 
 static bool are_equal(const char *one, const char *other) {

@@ -191,17 +191,6 @@ static void child_gets_its_own_session(dqlite_client *client) {
     check_setup(client);
 }
 
-static void nothing_renews_with_an_older_node(dqlite_client *client) {
-    // The first loss leads from a new node to an old one, the second between old ones, and the third to a new one.
-    for (int count = 0; count < 3; count++) {
-        hides_session_state = count < 2;
-        cut_connection();
-        FAILS(dqlite_client_exec(client, "SELECT 1"), SESSION_LOST, NOT_COMMITTED, "reset_session");
-        OK(dqlite_client_reset_session(client));
-        check_setup(client);
-    }
-}
-
 static void nothing_runs_without_the_setup(dqlite_client *client) {
     OK(dqlite_client_set_session_setup(client, "CREATE TEMP TABLE half (x); SELECT * FROM later"));
     FAILS(dqlite_client_connect(client), ERROR, NOT_COMMITTED, "no such table: later; this happened in the setup");
@@ -232,7 +221,6 @@ void test_renewal(const char *addresses) {
     RUN(rows_start_again_after_a_lost_transaction, client);
     RUN(prepared_setting_ends_the_session, client);
     RUN(child_gets_its_own_session, client);
-    RUN(nothing_renews_with_an_older_node, client);
     RUN(nothing_runs_without_the_setup, client);
     dqlite_client_close(client);
 }

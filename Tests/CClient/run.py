@@ -104,9 +104,10 @@ def test_with_sanitizers(dqlite):
         "-o", "tests")
     run("./tests", "mocks")
     run("./tests", "tokens", ROOT / "Tests/DqliteSQLTests/statements.txt")
-    parts = [("statements", CALM, 3), ("failover", QUICK, 3)]
-    if "OLD_NODES" not in os.environ:
-        parts.append(("limits", [*CALM, "--maximum-transaction-duration", "500ms"], 1))
+    parts = [
+        ("statements", CALM, 3), ("failover", QUICK, 3),
+        ("limits", [*CALM, "--maximum-transaction-duration", "500ms"], 1),
+    ]
     for name, flags, size in parts:
         with running(dqlite, *flags, size=size) as cluster, started("./tests", name, cluster.members) as tests:
             for verb, address in map(str.split, tests.stdout):
@@ -180,19 +181,6 @@ def test_tls(dqlite):
     run("make", "-s", "-C", ROOT, "install-c", f"PREFIX={os.getcwd()}/with-tls", "TLS=openssl",
         CFLAGS=" ".join(["-O2", "-Wpedantic", "-Wconversion", "-Wshadow", *WARNINGS]), PATH="/usr/bin:/bin")
     assert "libssl.so" in run("readelf", "-d", "with-tls/lib/libdqlite-client.so")
-
-
-def test_initializers():
-    """A program that uses no deprecated field gets no warning."""
-    print("initializers of messages")
-    folder = BINDINGS / "include"
-    text = "".join(header.read_text() for header in folder.glob("dqlite/*.h"))
-    messages = re.findall(r"^struct +(\w+)\n\{.*?^#define (\w+__INIT)", text, re.M | re.S)
-    assert ("Dqlite__Request", "DQLITE__REQUEST__INIT") in messages
-    lines = [f"{name} the_{name} = {initializer};\n" for name, initializer in messages]
-    pathlib.Path("messages.c").write_text("".join(["#include <CDqliteProtocol.h>\n", *lines]))
-    for compiler in "cc", "clang":
-        run(compiler, *WARNINGS, "-fsyntax-only", "-I", folder, "messages.c")
 
 
 def test_installation():
@@ -314,7 +302,6 @@ def main():
             test_installation()
             test_faults_in_examples(dqlite, "--full")
         else:
-            test_initializers()
             test_with_sanitizers(dqlite)
             test_scenarios(dqlite)
             test_tls(dqlite)

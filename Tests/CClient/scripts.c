@@ -88,8 +88,8 @@ static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call
     if (expected != SQLITE_OK) {
         HOLDS(dqlite_client_error_sqlite_code(client) == sqlite3_extended_errcode(plain));
         HOLDS(strstr(dqlite_client_error_message(client), sqlite3_errmsg(plain)));
-        HOLDS(has_old_nodes() || keeps_session || dqlite_client_error_outcome(client) != DQLITE_CLIENT_OUTCOME_UNKNOWN);
-    } else if (changes != sqlite3_total_changes(plain) && !(has_old_nodes() && *call == '>')) {
+        HOLDS(keeps_session || dqlite_client_error_outcome(client) != DQLITE_CLIENT_OUTCOME_UNKNOWN);
+    } else if (changes != sqlite3_total_changes(plain)) {
         HOLDS(dqlite_client_changes(client) == sqlite3_changes(plain));
         HOLDS(!strstr(call, "INSERT") || dqlite_client_last_insert_rowid(client) == sqlite3_last_insert_rowid(plain));
     }
@@ -98,8 +98,6 @@ static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call
         sqlite3_exec(plain, "ROLLBACK", NULL, NULL, NULL);
         CHECK(sqlite3_exec(plain, "PRAGMA foreign_keys = ON", NULL, NULL, NULL) == SQLITE_OK);
     }
-    // An older node does not report the program's own COMMIT or ROLLBACK.
-    if (has_old_nodes() && sqlite3_get_autocommit(plain)) dqlite_client_rollback(client);
     bool is_open = dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_OPEN;
     HOLDS(is_open == !sqlite3_get_autocommit(plain));
 }
@@ -137,7 +135,7 @@ static void script_must_end_its_transaction(dqlite_client *client) {
     OK(dqlite_client_exec(client, SCHEMA));
     CHECK(dqlite_client_exec(client, "BEGIN; DELETE FROM book") == DQLITE_CLIENT_ERROR);
     CHECK(strstr(dqlite_client_error_message(client), "left a transaction open"));
-    CHECK(has_old_nodes() || dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED);
+    CHECK(dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED);
     CHECK(integer(client, "SELECT count(*) FROM book") == 2);
     // A connection has at most 256 sessions.
     for (int count = 0; count < 300; count++) OK(dqlite_client_exec(client, "CREATE TEMP TABLE x (a); SELECT 1"));
@@ -198,11 +196,9 @@ void test_scripts(const char *addresses) {
     RUN(calls_do_what_sqlite_does, addresses);
     RUN(script_must_end_its_transaction, client);
     RUN(trigger_commits_nothing, client);
-    if (!has_old_nodes()) {
-        RUN(session_does_what_sqlite_does, addresses);
-        RUN(changes_that_remain_are_reported, client);
-        RUN(statement_after_commit_is_a_lasting_error, client);
-    }
+    RUN(session_does_what_sqlite_does, addresses);
+    RUN(changes_that_remain_are_reported, client);
+    RUN(statement_after_commit_is_a_lasting_error, client);
     RUN(rowid_outlasts_other_statements, client);
     RUN(strict_binds_need_a_reset, client);
     dqlite_client_close(client);

@@ -184,9 +184,8 @@ static void next_transaction_gets_no_wrong_row(dqlite_client *client, const char
         }
         dqlite_client_rollback(client);
         OK(dqlite_client_exec(client, "BEGIN"));
-        if (!is_repeated) FAILS(dqlite_client_step(stmt), TRANSACTION_ENDED, NOT_COMMITTED, "another transaction");
         ROW(stmt);
-        CHECK(dqlite_client_column_int64(stmt, 0) == 1);
+        CHECK(dqlite_client_column_int64(stmt, 0) == (is_repeated ? 1 : 2));
         OK(dqlite_client_reset(stmt));
         dqlite_client_rollback(client);
     }

@@ -188,11 +188,7 @@ static void transactions_are_atomic(dqlite_client *client, dqlite_client *other)
     // After a COMMIT of the program, "not committed" would be wrong.
     OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
     OK(dqlite_client_exec(client, "INSERT INTO t VALUES (4); /* ; */ commit"));
-    if (has_old_nodes()) {
-        FAILS(dqlite_client_commit(client), TRANSACTION_ENDED, OUTCOME_UNKNOWN, "has ended");
-    } else {
-        CHECK(dqlite_client_transaction_state(client) == DQLITE_CLIENT_NO_TRANSACTION);
-    }
+    CHECK(dqlite_client_transaction_state(client) == DQLITE_CLIENT_NO_TRANSACTION);
 
     OK(dqlite_client_begin(client, DQLITE_CLIENT_DEFERRED));
     CHECK(integer(client, "SELECT sum(a) FROM t") == 5);

@@ -28,9 +28,6 @@ dqlite_client_stmt *prepare(dqlite_client *client, const char *sql);
 // Returns the only value of a query.
 int64_t integer(dqlite_client *client, const char *sql);
 void pause_briefly(void);
-// Whether the nodes are those of the release 0.3.0 or 0.4.0, and whether they know batches, which 0.3.0 does not.
-bool has_old_nodes(void);
-bool has_batches(void);
 // Asks run.py for a fault or its repair, and waits until it is done.
 void command(const char *verb, const char *address);
 

@@ -24,10 +24,10 @@
 // response. It never repeats a write whose outcome stays unknown, a statement in a transaction, a query that has
 // returned a row, or a write that the node has refused in an overload. dqlite_client_write() and dqlite_client_read()
 // repeat whole transactions. Each repetition starts from the last rowid and the counts of changes before the call. So
-// does the next call after a temporary error, or after the rollback of a transaction that has had one. In SQL, that
-// needs nodes of 0.8.0 or later.
+// does the next call after a temporary error, or after the rollback of a transaction that has had one.
 //
-// Compatibility. All types are opaque. Later versions may add functions, options, and error codes.
+// Compatibility. The nodes must be of version 0.9.0 or later. All types are opaque. Later versions may add functions,
+// options, and error codes.
 #ifndef DQLITE_CLIENT_H
 #define DQLITE_CLIENT_H
 
@@ -209,7 +209,7 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // Unless it renews itself, all statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings.
 // That error has an outcome, and is not temporary.
 //
-// A session needs nodes of 0.5.0 or later. It excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
+// A session excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
 
 // Gives the client a new session that renews itself. Use this in bindings for other languages. `setup` is SQL that runs
 // before the first statement of this session and of each later one, such as "PRAGMA recursive_triggers = ON", or "". It
@@ -217,9 +217,9 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 //
 // The node reports whether the session gets a setting, a TEMP object, or TEMP rows after its setup. If it has not, the
 // client replaces a session that has ended, and carries over the results of last_insert_rowid(), changes(), and
-// total_changes(). A failover then has the same effects as without a session. Otherwise, and with nodes up to 0.7.0,
-// statements fail with DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help. A statement outside of a
-// transaction counts as such a change if the client gets neither its response nor its receipt.
+// total_changes(). A failover then has the same effects as without a session. Otherwise, statements fail with
+// DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help. A statement outside of a transaction counts as such
+// a change if the client gets neither its response nor its receipt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
@@ -272,7 +272,7 @@ DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
 // or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With
-// RETURNING, they return -1 and 0 until its last row has arrived, and always with nodes up to 0.4.0.
+// RETURNING, they return -1 and 0 until its last row has arrived.
 //
 // The rowid lasts until the next call with INSERT or REPLACE. If that call adds no row, the rowid can be 0.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
@@ -378,8 +378,8 @@ enum {
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
 // use savepoints and TEMP objects, which end with the transaction. COMMIT or ROLLBACK at the end of a call ends it
-// too, except that nodes up to 0.4.0 do not report that. SQLite ignores PRAGMA foreign_keys in a transaction, so
-// rebuild a table with DQLITE_CLIENT_SESSION, or with one script for dqlite_client_exec().
+// too. SQLite ignores PRAGMA foreign_keys in a transaction, so rebuild a table with DQLITE_CLIENT_SESSION, or with one
+// script for dqlite_client_exec().
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
@@ -400,8 +400,7 @@ DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 // start.
 //
 // If the transaction was lost or had a temporary error, a step in the next one starts the query again. Otherwise, such
-// a step continues, as in SQLite, if the session has a setup. Without one, it fails, because some programs expect the
-// first row, and others the next.
+// a step continues, as in SQLite.
 DQLITE_CLIENT_API void dqlite_client_rollback(dqlite_client *client);
 
 // The states of a transaction.
