@@ -117,7 +117,7 @@ static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, size_t *m
     // Further parts may be on their way.
     dqlc_disconnect(client);
     dqlc_fail(&client->error, DQLITE_CLIENT_TOO_BIG, "cannot decode the rows of the batch in 256 MiB of memory");
-    if (!client->transaction) client->error.outcome = DQLITE_CLIENT_COMMITTED;
+    if (!client->transaction.session) client->error.outcome = DQLITE_CLIENT_COMMITTED;
     return client->error.code;
 }
 

@@ -24,11 +24,11 @@ int dqlc_check_callback(dqlite_client *client, struct dqlc_sql_traits traits) {
             &client->error, DQLITE_CLIENT_MISUSE, "a read-only transaction can run only a single SELECT or VALUES");
     }
     if (dqlc_is_interrupted(client)) return fail_interrupted(client);
-    if (!client->cause.code) return DQLITE_CLIENT_OK;
+    if (!client->transaction.cause.code) return DQLITE_CLIENT_OK;
     dqlc_fail(
         &client->error, DQLITE_CLIENT_TRANSACTION_ENDED, "the transaction has ended with an earlier error: %s",
-        client->cause.message);
-    client->error.is_lasting = !dqlc_may_pass(&client->cause);
+        client->transaction.cause.message);
+    client->error.is_lasting = !dqlc_may_pass(&client->transaction.cause);
     return client->error.code;
 }
 
@@ -58,7 +58,7 @@ static int call(dqlite_client *client, dqlite_client_callback *callback, void *c
 static int control(dqlite_client *client, const char *sql) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    return dqlc_execute(client, client->transaction, sql, (struct dqlc_sql_traits){.only_reads = true});
+    return dqlc_execute(client, client->transaction.session, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
 static int run_in_savepoint(dqlite_client *client, dqlite_client_callback *callback, void *context) {
@@ -69,7 +69,7 @@ static int run_in_savepoint(dqlite_client *client, dqlite_client_callback *callb
     status =
         control(client, value ? "ROLLBACK TO \"dqlite write\"; RELEASE \"dqlite write\"" : "RELEASE \"dqlite write\"");
     // The outer callback may go on after the error, and must not commit changes that it takes for undone.
-    if (status != DQLITE_CLIENT_OK && !client->cause.code) client->cause = client->error;
+    if (status != DQLITE_CLIENT_OK && !client->transaction.cause.code) client->transaction.cause = client->error;
     if (value == DQLITE_CLIENT_OK) return status;
     client->error = error;
     client->error.outcome = DQLITE_CLIENT_NOT_COMMITTED;
@@ -102,7 +102,7 @@ static int roll_back_and_confirm(dqlite_client *client) {
     struct dqlc_error error = client->error;
     int status = dqlc_enter(client);
     struct dqlc_sql_traits traits = {.only_reads = true, .confirms = true};
-    if (status == DQLITE_CLIENT_OK) status = dqlc_execute(client, client->transaction, "ROLLBACK", traits);
+    if (status == DQLITE_CLIENT_OK) status = dqlc_execute(client, client->transaction.session, "ROLLBACK", traits);
     // If SQLite has already rolled back, its error waits in the same way.
     if (status != DQLITE_CLIENT_OK && client->error.sqlite_code != NO_TRANSACTION) return status;
     client->error = error;
@@ -114,7 +114,7 @@ static int roll_back_and_confirm(dqlite_client *client) {
 // if the result is the callback's own, which no further run may replace.
 static int conclude(dqlite_client *client, bool writes, int value, bool *is_final) {
     if (dqlc_is_interrupted(client)) return fail_interrupted(client);
-    struct dqlc_error cause = client->cause;
+    struct dqlc_error cause = client->transaction.cause;
     // After a failover, the callback's error may be only a consequence. Without a connection, the leader cannot confirm
     // it. And a callback that has ignored the end of its transaction has not succeeded.
     if (cause.code && (dqlc_may_pass(&cause) || (writes && !client->link))) {
@@ -148,7 +148,7 @@ run_once(dqlite_client *client, bool writes, dqlite_client_callback *callback, v
             dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the transaction continues only in the parent process");
         client->error.outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     }
-    if (!client->transaction) return status;
+    if (!client->transaction.session) return status;
     // A client that is interrupted or has lost its leader should not wait for long.
     dqlc_roll_back(client, dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS));
     return status;
@@ -175,7 +175,7 @@ static int transact(dqlite_client *client, bool writes, dqlite_client_callback *
         if (value == DQLITE_CLIENT_OK) client->error = earlier;
         return value;
     }
-    if (client->transaction) {
+    if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
     if (writes && client->local_lag >= 0) {

@@ -96,7 +96,7 @@ const char *dqlite_client_error_message(const dqlite_client *client) {
 int dqlite_client_error_outcome(const dqlite_client *client) {
     if (!client) return DQLITE_CLIENT_NOT_COMMITTED;
     // The outcome covers the whole transaction, even if the call has sent nothing.
-    bool is_in_doubt = client->is_in_doubt && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
+    bool is_in_doubt = client->transaction.is_in_doubt && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
     return is_in_doubt ? DQLITE_CLIENT_OUTCOME_UNKNOWN : client->error.outcome;
 }
 

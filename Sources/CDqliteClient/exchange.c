@@ -5,23 +5,26 @@
 static int finish(dqlite_client *client) {
     struct dqlc_error *error = &client->error;
     const struct dqlc_call *call = &client->call;
+    struct dqlc_transaction *transaction = &client->transaction;
     // The changes that stay in a session end with its transaction, or with its script.
-    bool has_session = client->transaction || call->is_script;
-    bool may_commit = call->has_end ? call->has_committed : call->may_commit || !client->transaction;
+    bool has_session = transaction->session || call->is_script;
+    bool may_commit = call->has_end ? call->has_committed : call->may_commit || !transaction->session;
     // If the transaction continues, the program can still commit what the request has left in it.
-    bool continues = client->transaction && call->has_end && call->is_in_transaction && !call->ends_transaction &&
+    bool continues = transaction->session && call->has_end && call->is_in_transaction && !call->ends_transaction &&
                      !dqlc_is_about_leader(error);
     bool leaves_changes = continues && !call->is_idempotent && error->outcome != DQLITE_CLIENT_NOT_COMMITTED;
-    if (client->is_in_doubt || (leaves_changes && !may_commit)) {
+    if (transaction->is_in_doubt || (leaves_changes && !may_commit)) {
         error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
     } else if (call->is_idempotent || (has_session && !may_commit)) {
         error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
     } else if (call->is_committed) {
         error->outcome = DQLITE_CLIENT_COMMITTED;
     }
-    client->misses_end = !call->has_end;
-    bool has_ended = client->transaction && !client->is_snapshot && call->has_end && !call->is_in_transaction;
-    if (has_ended || error->code == DQLITE_CLIENT_TRANSACTION_ENDED) client->is_rolled_back = true;
+    if (transaction->session) {
+        transaction->misses_end = !call->has_end;
+        bool has_ended = !transaction->is_snapshot && call->has_end && !call->is_in_transaction;
+        if (has_ended || error->code == DQLITE_CLIENT_TRANSACTION_ENDED) transaction->is_rolled_back = true;
+    }
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
     // After the first part, the client does not ask for a receipt, so no report can follow.
     if (call->has_part && !call->has_end && error->outcome != DQLITE_CLIENT_NOT_COMMITTED) {
@@ -139,12 +142,9 @@ static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     client->call.has_end = true;
     client->call.is_in_transaction = end->in_transaction;
     client->call.has_committed = end->has_committed;
-    client->misses_end = false;
+    client->transaction.misses_end = false;
     dqlc_note_session(client, end->optional_session_case ? end->session : NULL);
-    if (client->session && end->in_transaction && !client->transaction) {
-        client->transaction = client->session;
-        client->is_rolled_back = false;
-    }
+    if (client->session && end->in_transaction) client->transaction.session = client->session;
     if (end->changes_rows) dqlc_note_changes(client, (int64_t)end->rows_affected, end->last_insert_rowid);
 }
 
@@ -153,7 +153,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
     if (client->error.code == DQLITE_CLIENT_TRANSACTION_ENDED && client->call.has_end && client->call.has_committed &&
-        client->transaction && !client->session) {
+        client->transaction.session && !client->session) {
         strcpy(
             client->error.message,
             "the statements after COMMIT were not run, because it has ended the transaction; run them in another call");
@@ -204,7 +204,7 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
 
     if (response->rows->optional_end_case) note_end(client, response->rows->end);
-    if (response->rows->n_values > 0) call->is_committed = !client->transaction;
+    if (response->rows->n_values > 0) call->is_committed = !client->transaction.session;
     bool continues = response->more || response->rows->more;
     call->window -= (int64_t)client->link->response_size;
     bool is_whole = !continues && !call->has_part;

@@ -263,6 +263,23 @@ struct dqlc_call {
     bool ignores_interrupts;
 };
 
+// The open transaction. Its end resets all of this.
+struct dqlc_transaction {
+    // Its session, or 0 if there is no transaction.
+    uint64_t session;
+    // Whether it has the mode DQLITE_CLIENT_READ_ONLY or DQLITE_CLIENT_EARLY_RESPONSES. Its first request needs these,
+    // so they are set before `session`.
+    bool is_snapshot, accepts_early_responses;
+    // Whether it has run more than queries, and whether its BEGIN may have taken the write lock.
+    bool may_have_written, has_begun_with_lock;
+    // Whether the node has ended it, and whether a statement of the program may have committed it.
+    bool is_rolled_back, is_in_doubt;
+    // Whether a request has failed, and the node has not said since then whether the transaction is open.
+    bool misses_end;
+    // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
+    struct dqlc_error cause;
+};
+
 // The state of dqlite_client_write() or dqlite_client_read().
 struct dqlc_callback {
     // Whether such a call is running, and whether its innermost callback may only read.
@@ -320,18 +337,7 @@ struct dqlite_client {
     uint64_t session;
     bool has_used_session;
     struct dqlc_renewal renewal;
-    // Whether a request has failed, and the node has not said since then whether a transaction is open.
-    bool misses_end;
-    // The session of the open transaction, or 0.
-    uint64_t transaction;
-    // Whether that transaction is a read-only snapshot, and whether the node has ended it.
-    bool is_snapshot, is_rolled_back;
-    // Whether it has the mode DQLITE_CLIENT_EARLY_RESPONSES.
-    bool accepts_early_responses;
-    // Whether it has run more than queries, and whether its BEGIN may have taken the write lock.
-    bool may_have_written, has_begun_with_lock;
-    // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
-    struct dqlc_error cause;
+    struct dqlc_transaction transaction;
     struct dqlc_callback callback;
     // The state of dqlite_client_optimistic(), or NULL.
     struct dqlc_optimistic *optimistic;
@@ -347,8 +353,6 @@ struct dqlite_client {
     // The thread for heartbeats, or NULL, and the number of dqlc_lock() calls without their dqlc_unlock().
     struct dqlc_heartbeats *heartbeats;
     int lock_depth;
-    // Whether a statement of the program may have committed the open transaction.
-    bool is_in_doubt;
     uint64_t last_session_id;
     int64_t changes, last_insert_rowid;
     struct dqlc_counts earlier_counts;

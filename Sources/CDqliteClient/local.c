@@ -13,7 +13,7 @@ int dqlite_client_read_locally(dqlite_client *client, int64_t maximum_lag_ms) {
             &client->error, DQLITE_CLIENT_MISUSE, "invalid lag %lld: expected 0 to %d milliseconds",
             (long long)maximum_lag_ms, INT32_MAX);
     }
-    if (client->transaction) {
+    if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
     if (client->session) {
@@ -36,20 +36,20 @@ void dqlite_client_read_after(dqlite_client *client, uint64_t token) {
 }
 
 int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits) {
-    if (client->local_lag < 0 && !client->is_snapshot) return DQLITE_CLIENT_OK;
+    if (client->local_lag < 0 && !client->transaction.is_snapshot) return DQLITE_CLIENT_OK;
     if (!traits.only_reads) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "%s can run only a single SELECT or VALUES",
-            client->is_snapshot ? "a read-only transaction" : "a client for local reads");
+            client->transaction.is_snapshot ? "a read-only transaction" : "a client for local reads");
     }
-    if (client->is_snapshot && request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL) {
+    if (client->transaction.is_snapshot && request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "in a read-only transaction, run queries with dqlite_client_step()");
     }
     request->read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
     request->maximum_staleness_ms = client->local_lag > 0 ? (uint64_t)client->local_lag : 0;
     request->minimum_commit_index = client->token;
-    request->holds_snapshot = client->is_snapshot && request->body_case == DQLITE__REQUEST__BODY_QUERY_SQL;
+    request->holds_snapshot = client->transaction.is_snapshot && request->body_case == DQLITE__REQUEST__BODY_QUERY_SQL;
     return DQLITE_CLIENT_OK;
 }
 
@@ -64,15 +64,14 @@ void dqlc_end_watch(dqlite_client *client) {
 static void begin_watch(dqlite_client *client) {
     Dqlite__AwaitChangeRequest await = DQLITE__AWAIT_CHANGE_REQUEST__INIT;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.session_id = client->transaction;
+    request.session_id = client->transaction.session;
     request.read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
     request.body_case = DQLITE__REQUEST__BODY_AWAIT_CHANGE;
     request.await_change = &await;
     dqlc_notify(client, &request);
-    client->watch = (struct dqlc_watch){client->transaction, request.request_id, 0, dqlc_now() + PROBE_INTERVAL};
-    client->transaction = 0;
-    client->cause.code = DQLITE_CLIENT_OK;
-    client->is_snapshot = client->is_rolled_back = false;
+    client->watch =
+        (struct dqlc_watch){client->transaction.session, request.request_id, 0, dqlc_now() + PROBE_INTERVAL};
+    client->transaction = (struct dqlc_transaction){0};
 }
 
 static void probe(dqlite_client *client) {
@@ -140,13 +139,13 @@ int dqlite_client_await_change(dqlite_client *client, int64_t timeout_ms) {
             (long long)timeout_ms, INT32_MAX);
     }
     if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "wait for a change");
-    if (!client->is_open || (!client->is_snapshot && !client->watch.session)) {
+    if (!client->is_open || (!client->transaction.is_snapshot && !client->watch.session)) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "run the queries to observe in a read-only transaction first");
     }
     int64_t deadline = timeout_ms < 0 ? INT64_MAX : dqlc_now() + timeout_ms;
     dqlc_lock(client);
-    if (client->is_snapshot) {
+    if (client->transaction.is_snapshot) {
         dqlc_reset_readers(client);
         begin_watch(client);
     }

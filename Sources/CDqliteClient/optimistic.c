@@ -159,7 +159,7 @@ int dqlite_client_optimistic(
     struct dqlc_optimistic run = {.writes = writes, .callback = callback, .context = context};
     int status;
     // In a transaction, and for a client that cannot write, dqlite_client_write() decides what happens.
-    if (client->transaction || client->local_lag >= 0 || !try_without_lock(client, &run, &status)) {
+    if (client->transaction.session || client->local_lag >= 0 || !try_without_lock(client, &run, &status)) {
         status = dqlite_client_write(client, run_with_lock, &run);
     }
     forget_reads(&run);

@@ -18,7 +18,8 @@ struct origin {
 static bool may_repeat(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     // The transaction has ended with its leader, so only the program can run it again.
-    if (client->transaction || client->call.cancellation || error->is_mismatch || error->is_overload) return false;
+    if (client->transaction.session || client->call.cancellation || error->is_mismatch || error->is_overload)
+        return false;
     // A session chooses with PRAGMA busy_timeout how long it waits for the write lock.
     if (!dqlc_is_about_leader(error) && (client->session || (error->sqlite_code & 0xff) != DQLC_BUSY)) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
@@ -27,7 +28,7 @@ static bool may_repeat(const dqlite_client *client) {
 // Returns whether a leader may know more about a write than the client's error says.
 static bool is_resolvable(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
-    if (client->call.cancellation || client->is_in_doubt) return false;
+    if (client->call.cancellation || client->transaction.is_in_doubt) return false;
     // The request has changed only the session, which would end if the client asked.
     if (client->session && client->link && client->call.has_end && !client->call.has_committed) return false;
     // A node that stops interrupts the rows of a committed write.
@@ -53,7 +54,7 @@ int dqlc_give_up(dqlite_client *client) {
 
 static int ensure_connection(dqlite_client *client) {
     if (dqlc_has_lost_session(client)) return dqlc_fail_session(client, NULL);
-    if (!client->transaction) return client->link ? DQLITE_CLIENT_OK : dqlc_search(client);
+    if (!client->transaction.session) return client->link ? DQLITE_CLIENT_OK : dqlc_search(client);
     if (client->link && !dqlc_has_left_session(client)) return DQLITE_CLIENT_OK;
     return dqlc_fail(
         &client->error, DQLITE_CLIENT_TRANSACTION_ENDED,
@@ -95,10 +96,10 @@ static int refresh_index(dqlite_client *client) {
 
 static int
 attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, Dqlite__Response **response) {
-    bool may_commit = client->transaction ? client->call.may_commit : !client->call.is_idempotent;
+    bool may_commit = client->transaction.session ? client->call.may_commit : !client->call.is_idempotent;
     // After a COMMIT in the program's own SQL, the program could continue with a session that no longer exists.
     // With DQLITE_CLIENT_SESSION, its next call reports that.
-    bool is_exactly_once = client->transaction && !client->session ? client->call.ends_transaction : may_commit;
+    bool is_exactly_once = client->transaction.session && !client->session ? client->call.ends_transaction : may_commit;
     request->exactly_once_session = request->exactly_once_sequence = 0;
     // If the leader failed while the client was idle, a write that is not sent has a known outcome.
     if (may_commit) dqlc_check_connection(client);
@@ -173,15 +174,17 @@ repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits t
         int status = attempt(client, request, &origin, response);
         bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
         if (is_resolved) status = resolve(client, request, origin, response);
-        if (client->transaction && !client->session &&
+        if (client->transaction.session && !client->session &&
             (client->call.has_end ? client->call.has_committed : traits.may_commit) &&
             (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
-            client->is_in_doubt = true;
+            client->transaction.is_in_doubt = true;
         }
         if (status == DQLITE_CLIENT_OK || dqlc_has_lost_session(client)) return status;
-        bool is_lost = is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction;
+        bool is_lost =
+            is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction.session;
         // If this function gives up, the program may repeat the call.
-        if (is_lost || (!client->transaction && dqlite_client_error_is_temporary(client))) dqlc_restore_counts(client);
+        if (is_lost || (!client->transaction.session && dqlite_client_error_is_temporary(client)))
+            dqlc_restore_counts(client);
         if (is_lost) {
             if (dqlc_now() < client->call.deadline && !client->call.cancellation) continue;
         } else if (may_repeat(client)) {
@@ -198,7 +201,7 @@ static void check_transaction(dqlite_client *client) {
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = "SELECT 1";
     Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.session_id = client->transaction;
+    request.session_id = client->transaction.session;
     request.in_transaction = true;
     request.sends_heartbeats = client->link->needs_heartbeats;
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
@@ -227,21 +230,23 @@ int dqlc_run(
     Dqlite__Response **response) {
     int status = client->callback.depth > 0 ? dqlc_check_callback(client, traits) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) return status;
+    struct dqlc_transaction *transaction = &client->transaction;
     client->call.is_idempotent = traits.only_reads;
     client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
     client->call.may_insert = traits.may_insert;
     client->call.locks_without_rows = traits.locks_without_rows;
     client->call.expected = expected;
-    client->call.is_script = traits.is_script && !client->transaction && expected == DQLITE__RESPONSE__BODY_RESULT;
+    client->call.is_script = traits.is_script && !transaction->session && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
-    request->wants_end = client->transaction ? !client->is_snapshot : !traits.only_reads;
-    request->accepts_early_response = client->accepts_early_responses && !traits.ends_transaction && !traits.confirms;
-    if (client->transaction) {
-        request->session_id = client->transaction;
-        request->in_transaction = !client->is_snapshot;
+    request->wants_end = transaction->session ? !transaction->is_snapshot : !traits.only_reads;
+    request->accepts_early_response =
+        transaction->accepts_early_responses && !traits.ends_transaction && !traits.confirms;
+    if (transaction->session) {
+        request->session_id = transaction->session;
+        request->in_transaction = !transaction->is_snapshot;
     }
-    bool had_transaction = client->transaction;
+    bool had_transaction = transaction->session;
     if (!had_transaction) dqlc_save_counts(client);
     bool is_inside = request->in_transaction && !traits.ends_transaction && !traits.confirms;
     status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
@@ -251,14 +256,14 @@ int dqlc_run(
     dqlc_lock(client);
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
     status = repeat(client, request, traits, response);
-    bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !client->is_rolled_back;
+    bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !transaction->is_rolled_back;
     bool is_connected = client->link && !dqlc_has_left_session(client);
     if (has_failed && is_inside && is_connected && !client->call.has_end) check_transaction(client);
     // Unless the request is a script, the one that begins a transaction does nothing else.
-    if (client->transaction && !traits.only_reads && (had_transaction || traits.is_script)) {
-        client->may_have_written = true;
+    if (transaction->session && !traits.only_reads && (had_transaction || traits.is_script)) {
+        transaction->may_have_written = true;
     }
-    if (client->transaction && !had_transaction) client->has_begun_with_lock = traits.may_begin_with_lock;
+    if (transaction->session && !had_transaction) transaction->has_begun_with_lock = traits.may_begin_with_lock;
     // The program's own COMMIT or ROLLBACK has succeeded.
     if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
         if (client->session && !client->call.has_committed) dqlc_undo_readers(client);
@@ -275,7 +280,7 @@ int dqlc_run(
     dqlc_unlock(client);
     if (status == DQLITE_CLIENT_OK) return status;
     dqlc_note_cause(client);
-    if (client->transaction && !had_transaction && !keeps_new_transaction(client, traits)) dqlc_roll_back(client, 0);
+    if (transaction->session && !had_transaction && !keeps_new_transaction(client, traits)) dqlc_roll_back(client, 0);
     return status;
 }
 

@@ -97,9 +97,9 @@ static int start(dqlite_client_stmt *stmt) {
     rows->n_columns = rows->n_declared_types = 0;
     rows->columns = rows->declared_types = NULL;
     stmt->position = 0;
-    stmt->transaction = client->transaction;
+    stmt->transaction = client->transaction.session;
     stmt->depth = client->callback.depth;
-    stmt->shows_changes = client->may_have_written;
+    stmt->shows_changes = client->transaction.may_have_written;
     stmt->next_reader = client->readers;
     client->readers = stmt;
     return check_part(stmt, rows);
@@ -191,7 +191,7 @@ static int check_reader(dqlite_client_stmt *stmt) {
     uint64_t session = stmt->rolled_back_in;
     stmt->rolled_back_in = 0;
     // A program that repeats its transaction must not get the rows of the last attempt.
-    if (session && (client->session != session || (client->transaction && stmt->is_repeated))) {
+    if (session && (client->session != session || (client->transaction.session && stmt->is_repeated))) {
         dqlc_reset_quietly(stmt);
         return DQLITE_CLIENT_OK;
     }

@@ -7,7 +7,7 @@
 
 int dqlc_replace_session(dqlite_client *client, bool keeps_session) {
     if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "replace the session");
-    if (client->transaction) {
+    if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
     if (client->local_lag >= 0) {
@@ -75,7 +75,7 @@ static int run_setup(dqlite_client *client) {
     int status = *exec.sql ? dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_RESULT) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) {
         dqlc_add_advice(&client->error, "; this happened in the setup of the session");
-    } else if (client->transaction) {
+    } else if (client->transaction.session) {
         status =
             dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the setup of the session has left a transaction open");
     }
@@ -139,9 +139,10 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
     bool is_in_callback = client->callback.depth > 0;
     // This field would reject the statements that follow a COMMIT. Without it, the node reports a lost transaction only
     // once, so it has to guard the requests after that.
-    request->in_transaction = client->transaction && (is_in_callback || client->is_rolled_back || client->misses_end);
+    request->in_transaction = client->transaction.session &&
+                              (is_in_callback || client->transaction.is_rolled_back || client->transaction.misses_end);
     // The text does not tell whether a statement such as RELEASE commits. But a batch cannot end a transaction.
-    bool is_in_savepoint = client->transaction && request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+    bool is_in_savepoint = client->transaction.session && request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
     client->call.may_commit = !client->call.is_idempotent && !is_in_callback && !is_in_savepoint;
     client->call.is_script = false;
     request->sends_heartbeats = client->options[DQLITE_CLIENT_HEARTBEATS] != 0;
@@ -151,18 +152,18 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
 int dqlc_leave_session(dqlite_client *client, int status) {
     bool has_run = status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED;
     // Even a call that fails can change a setting, such as busy_timeout.
-    if (has_run || client->transaction || (client->link && client->link->session == client->session))
+    if (has_run || client->transaction.session || (client->link && client->link->session == client->session))
         client->has_used_session = true;
-    if (client->link && !client->transaction) client->link->needs_heartbeats = false;
+    if (client->link && !client->transaction.session) client->link->needs_heartbeats = false;
     // A script has committed, and has begun another transaction. The loss of that one must not undo the first's counts.
     if (client->call.has_end && client->call.has_committed && client->call.is_in_transaction) dqlc_save_counts(client);
-    if (status == DQLITE_CLIENT_TRANSACTION_ENDED && client->transaction && !client->callback.is_active) {
+    if (status == DQLITE_CLIENT_TRANSACTION_ENDED && client->transaction.session && !client->callback.is_active) {
         dqlc_add_advice(&client->error, "; call dqlite_client_rollback()");
     }
     // After a lost COMMIT, or "COMMIT; mistake", a later error must not say that the transaction was not committed.
     if (status != DQLITE_CLIENT_OK && has_run &&
         dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST)
-        client->is_in_doubt = true;
+        client->transaction.is_in_doubt = true;
     if (!dqlc_has_left_session(client)) return status;
     // Any request but the library's own COMMIT may have changed the session before the connection ended.
     if (has_run && !client->call.has_end && !client->call.ends_transaction) dqlc_note_session(client, NULL);

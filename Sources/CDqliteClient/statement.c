@@ -75,7 +75,7 @@ static int count_parameters(dqlite_client *client, const char *sql, uint64_t *co
     Dqlite__Response *response;
     struct dqlc_sql_traits traits = {.only_reads = true};
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_STATEMENT, &response);
-    bool keeps_session = client->transaction || client->session;
+    bool keeps_session = client->transaction.session || client->session;
     if (!keeps_session) dqlc_close_session(client, request.session_id);
     if (status != DQLITE_CLIENT_OK) return status;
     *count = response->statement->parameter_count;

@@ -9,7 +9,7 @@ int dqlc_execute(dqlite_client *client, uint64_t session_id, const char *sql, st
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.session_id = session_id;
     // Later requests of the transaction follow its BEGIN in this.
-    request.sends_heartbeats = !client->transaction && client->options[DQLITE_CLIENT_HEARTBEATS];
+    request.sends_heartbeats = !client->transaction.session && client->options[DQLITE_CLIENT_HEARTBEATS];
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
     request.exec_sql = &exec;
     Dqlite__Response *response;
@@ -26,7 +26,7 @@ static int open_snapshot(dqlite_client *client, uint64_t session_id) {
     request.session_id = session_id;
     request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
     request.query_sql = &query;
-    client->is_snapshot = true;
+    client->transaction.is_snapshot = true;
     dqlc_adopt(client);
     // The leader checks the queries of an optimistic transaction later, so the first one can open the snapshot.
     if (client->optimistic && client->link) {
@@ -49,7 +49,7 @@ static int open_transaction(dqlite_client *client, uint64_t session_id, int mode
     int status = client->options[DQLITE_CLIENT_HEARTBEATS] ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) return status;
     const char *sql = mode == DQLITE_CLIENT_DEFERRED ? "BEGIN DEFERRED" : "BEGIN IMMEDIATE";
-    client->accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
+    client->transaction.accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
     return dqlc_execute(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
@@ -64,20 +64,18 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
 
 // Closing the session also rolls back a transaction that SQLite has kept open after a failed COMMIT.
 void dqlc_end_transaction(dqlite_client *client) {
-    if (!client->transaction) return;
-    if (!client->session) dqlc_close_session(client, client->transaction);
+    if (!client->transaction.session) return;
+    if (!client->session) dqlc_close_session(client, client->transaction.session);
     // A later transaction in the same session must not reset these statements.
     for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
     client->error.outcome = dqlite_client_error_outcome(client);
-    client->transaction = 0;
-    client->is_in_doubt = client->is_snapshot = client->accepts_early_responses = client->may_have_written = false;
-    client->cause.code = DQLITE_CLIENT_OK;
+    client->transaction = (struct dqlc_transaction){0};
 }
 
 void dqlc_note_cause(dqlite_client *client) {
-    if (!client->transaction || client->cause.code) return;
+    if (!client->transaction.session || client->transaction.cause.code) return;
     if (dqlc_may_pass(&client->error) || dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST) {
-        client->cause = client->error;
+        client->transaction.cause = client->error;
     }
 }
 
@@ -94,29 +92,28 @@ int dqlc_check_script(dqlite_client *client) {
 void dqlc_reset_readers(dqlite_client *client) {
     for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
         next = stmt->next_reader;
-        if (stmt->transaction == client->transaction) dqlc_reset_quietly(stmt);
+        if (stmt->transaction == client->transaction.session) dqlc_reset_quietly(stmt);
     }
 }
 
 void dqlc_undo_readers(dqlite_client *client) {
     for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) {
-        if (stmt->transaction == client->transaction) stmt->is_undone = stmt->shows_changes;
+        if (stmt->transaction == client->transaction.session) stmt->is_undone = stmt->shows_changes;
     }
 }
 
 int dqlite_client_transaction_state(const dqlite_client *client) {
-    if (!client->transaction) return DQLITE_CLIENT_NO_TRANSACTION;
-    bool is_lost =
-        !client->link || dqlc_has_left_session(client) || client->is_rolled_back || client->process != getpid();
+    if (!client->transaction.session) return DQLITE_CLIENT_NO_TRANSACTION;
+    bool is_lost = !client->link || dqlc_has_left_session(client) || client->transaction.is_rolled_back ||
+                   client->process != getpid();
     return is_lost ? DQLITE_CLIENT_TRANSACTION_LOST : DQLITE_CLIENT_TRANSACTION_OPEN;
 }
 
 int dqlc_begin(dqlite_client *client, int mode) {
     uint64_t session_id = client->session ? client->session : ++client->last_session_id;
     int status = open_transaction(client, session_id, mode);
-    client->transaction = session_id;
-    client->has_begun_with_lock = mode != DQLITE_CLIENT_DEFERRED;
-    client->is_rolled_back = false;
+    client->transaction.session = session_id;
+    client->transaction.has_begun_with_lock = mode != DQLITE_CLIENT_DEFERRED;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     return status;
 }
@@ -126,7 +123,7 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     if (mode < DQLITE_CLIENT_IMMEDIATE || mode > DQLITE_CLIENT_EARLY_RESPONSES) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "unknown mode %d for a transaction", mode);
     }
-    if (client->transaction) {
+    if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
     if (client->session && mode == DQLITE_CLIENT_READ_ONLY) {
@@ -140,7 +137,8 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
 
 int dqlc_commit(dqlite_client *client) {
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
-    int status = client->is_snapshot ? DQLITE_CLIENT_OK : dqlc_execute(client, client->transaction, "COMMIT", traits);
+    int status = client->transaction.is_snapshot ? DQLITE_CLIENT_OK
+                                                 : dqlc_execute(client, client->transaction.session, "COMMIT", traits);
     // As in SQLite, a session can correct a deferred foreign key, and commit again.
     if (status != DQLITE_CLIENT_OK && client->session) return status;
     // A program that repeats its transaction must not get the rows of this attempt.
@@ -152,26 +150,27 @@ int dqlc_commit(dqlite_client *client) {
 
 int dqlite_client_commit(dqlite_client *client) {
     if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "commit");
-    if (!client->transaction) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "no transaction is open");
+    if (!client->transaction.session) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "no transaction is open");
     int status = dqlc_enter(client);
     return status == DQLITE_CLIENT_OK ? dqlc_commit(client) : status;
 }
 
 void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
-    bool may_be_repeated = client->cause.code && dqlc_may_pass(&client->cause) && !client->is_in_doubt;
+    bool may_be_repeated =
+        client->transaction.cause.code && dqlc_may_pass(&client->transaction.cause) && !client->transaction.is_in_doubt;
     if (client->session) {
         dqlc_undo_readers(client);
         for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
             next = stmt->next_reader;
-            if (stmt->transaction != client->transaction) continue;
+            if (stmt->transaction != client->transaction.session) continue;
             stmt->rolled_back_in = client->session;
-            stmt->is_repeated = client->cause.code != DQLITE_CLIENT_OK;
+            stmt->is_repeated = client->transaction.cause.code != DQLITE_CLIENT_OK;
             // The next step of an undone write must not report its success.
             if (stmt->traits.may_return_rows) dqlc_reset_quietly(stmt);
         }
         // A writer would keep the lock until the last row has arrived. A reader receives as many rows as it can.
-        bool may_hold_lock = client->may_have_written || client->has_begun_with_lock;
+        bool may_hold_lock = client->transaction.may_have_written || client->transaction.has_begun_with_lock;
         if (may_hold_lock || dqlc_enter(client) != DQLITE_CLIENT_OK) dqlc_cancel_unread(client);
         // A ROLLBACK that times out costs the session.
         int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
@@ -180,12 +179,12 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
         dqlc_reset_readers(client);
     }
     // Wait for the node, so that the write lock is free when this function returns.
-    if (!client->is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
+    if (!client->transaction.is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
         // The interrupt of a callback is the reason for this rollback.
         client->call.ignores_interrupts = client->callback.is_active;
         int status =
-            dqlc_execute(client, client->transaction, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
+            dqlc_execute(client, client->transaction.session, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);
     } else if (client->session) {
         dqlc_disconnect(client);
@@ -198,8 +197,8 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
 void dqlite_client_rollback(dqlite_client *client) {
     if (client->callback.depth > 0) {
         // The transaction must not commit what the callback takes for undone.
-        if (!client->cause.code) dqlc_fail_in_callback(&client->cause, "roll back");
-    } else if (client->transaction) {
+        if (!client->transaction.cause.code) dqlc_fail_in_callback(&client->transaction.cause, "roll back");
+    } else if (client->transaction.session) {
         dqlc_roll_back(client, dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS]);
     }
 }
