@@ -1,9 +1,12 @@
 internal import CDqliteSQLite
 
-/// The tables and columns that SQLite has found for a statement while compiling it. They tell names in double quotes
-/// from strings in double quotes.
+/// The names of the tables, columns, and functions that SQLite has found for a statement while compiling it.
+///
+/// The list of expensive statements shows their SQL with `?` for each value, because values can be private; see
+/// ``AccountLabel``. In `WHERE "name" = "Ann"`, SQLite takes `"Ann"` for a string because no column has that name. The
+/// text alone cannot tell the two apart, so the label keeps such an operand only if it is one of these names.
 struct UsedNames {
-    /// Further names are hidden like values.
+    /// The maximum number of names. If a statement has more, its label may show `?` for the others too.
     private static let maximumCount = 4096
 
     private(set) var hashes: [UInt64] = []

@@ -1,8 +1,15 @@
 internal import CDqliteSQLite
 internal import DqliteProtocol
 
-/// A collation under a second name. SQLite does not hand out the code of an extension, so another connection compares.
+/// Makes the new version of a collation available while its own name means something else.
+///
+/// After `PRAGMA defer_reindex`, the name of a changed collation compares bytes, so that the user can correct rows that
+/// the new version finds equal. ``Reindex`` still has to find those rows, so it needs the new version under a second
+/// name. The node cannot just register the same function twice, because SQLite does not hand out the code that an
+/// extension has registered. So a second connection, the *lender*, loads the node's definitions, and runs a query for
+/// each comparison.
 final class BorrowedCollation {
+    /// The lender's query, whose result is -1, 0, or 1.
     private let statement: PlainStatement
 
     private init(_ key: DefinitionKey, from lender: PlainDatabase) throws(EngineError) {
@@ -10,6 +17,7 @@ final class BorrowedCollation {
         self.statement = try PlainStatement(lender, "SELECT (?1 > ?2 COLLATE \(name)) - (?1 < ?2 COLLATE \(name))")
     }
 
+    /// Returns the second name of a collation.
     static func name(of key: DefinitionKey) -> String { "new " + key.name }
 
     /// Gives a connection each collation of the node under its second name, or removes these names again.

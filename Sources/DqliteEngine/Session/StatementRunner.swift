@@ -123,7 +123,7 @@ final class StatementRunner: @unchecked Sendable {
         self.noteTurn(of: execution)
         execution.effects.expectsTransaction = self.isInTransaction
         execution.earlierState = self.sessionState
-        if self.goTransaction == .open, !self.isInTransaction { self.goTransaction = .none }
+        self.goTransaction.requestBegins(isInTransaction: self.isInTransaction)
         execution.gate.term = self.database.newestTerm
         execution.gate.isProven = execution.context.isCurrent
     }
