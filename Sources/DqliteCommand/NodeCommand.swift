@@ -29,11 +29,9 @@ struct NodeCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var flags: SettingFlags<AllSettings>
-    @Flag(help: ArgumentHelp("Has no effect. The node tests SQLite when it starts.", visibility: .hidden))
-    var allowUntestedSqlite = false
     private var settings = NodeSettings.program
 
-    private enum CodingKeys: CodingKey { case flags, allowUntestedSqlite }
+    private enum CodingKeys: CodingKey { case flags }
 
     mutating func validate() throws {
         do {

@@ -47,10 +47,9 @@ struct RestoreCommand: AsyncParsableCommand {
     var moment: UInt64?
 
     @Option(
-        name: [.customLong("history"), .long],
         help: ArgumentHelp(
             "If --list shows several backup histories, the name or cluster ID of the one to use.", valueName: "name"))
-    var cluster: String?
+    var history: String?
 
     @Flag(help: "Show the times that can be restored, and the databases at --time.")
     var list = false
@@ -131,7 +130,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func reader(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine? = nil) async throws
         -> DqliteBackupReader
     {
-        var backup = try await DqliteBackupReader(settings, cluster: self.cluster)
+        var backup = try await DqliteBackupReader(settings, cluster: self.history)
         if let line { backup.work = line.work }
         backup.warn = { StandardStreams.report("warning: " + Terminal.safe($0)) }
         return try self.moment.map(backup.selecting) ?? backup
@@ -151,7 +150,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func checkEachCluster(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine)
         async throws -> String
     {
-        var all: [DqliteBackupReader] = try await DqliteBackupReader.all(in: settings, named: self.cluster)
+        var all: [DqliteBackupReader] = try await DqliteBackupReader.all(in: settings, named: self.history)
         // Two histories of one cluster are a mistake, which the reader reports.
         if Set(all.map(\.cluster)).count < all.count { all = [try await self.reader(settings)] }
         var (text, problems): (String, [String]) = ("", [])
@@ -197,7 +196,7 @@ struct RestoreCommand: AsyncParsableCommand {
     private func listing(_ settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> String {
         let all =
             try await self.moment == nil
-            ? DqliteBackupReader.all(in: settings, named: self.cluster) : [self.reader(settings)]
+            ? DqliteBackupReader.all(in: settings, named: self.history) : [self.reader(settings)]
         var sections: [String] = []
         for backup in all {
             let moments = backup.moments

@@ -41,10 +41,10 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
         ].compactMap { $0 }
         let help = ArgumentHelp(
             notes.isEmpty ? setting.help : "\(setting.help) (\(notes.joined(separator: "; ")))",
-            valueName: setting.name, visibility: setting.form == .hidden ? .hidden : .default)
+            valueName: setting.name)
         let completion: CompletionKind? = setting.choices.isEmpty ? nil : .list(setting.choices)
         switch setting.form {
-        case .option, .hidden: return Option<String?>(name: name, help: help, completion: completion)
+        case .option: return Option<String?>(name: name, help: help, completion: completion)
         case .list: return Option<[String]>(wrappedValue: [], name: name, help: help)
         case .toggle: return Flag<Bool>(wrappedValue: false, name: name, help: ArgumentHelp(setting.help))
         case .variableOnly: return nil
@@ -57,8 +57,7 @@ struct SettingFlags<Group: SettingGroup>: ParsableArguments, CustomReflectable {
             let key = Key(stringValue: setting.name)
             let texts: [String] =
                 switch setting.form {
-                case .option, .hidden:
-                    try container.decode(Option<String?>.self, forKey: key).wrappedValue.map { [$0] } ?? []
+                case .option: try container.decode(Option<String?>.self, forKey: key).wrappedValue.map { [$0] } ?? []
                 case .list: try container.decode(Option<[String]>.self, forKey: key).wrappedValue
                 case .toggle: try container.decode(Flag<Bool>.self, forKey: key).wrappedValue ? ["yes"] : []
                 case .variableOnly: []

@@ -123,12 +123,12 @@ struct ScriptTests {
             let script = """
                 CREATE TABLE t (a);
                 SELECT NULL a, 'NULL' a, x'41' b, 'x''41''' c, char(0, 27, 9) d, CAST(x'c3a9e9' AS TEXT) e, -9e999 f;
-                .format json
+                .mode json
                 SELECT NULL a, 'NULL' a, x'41' b, 'x''41''' c, char(0, 27, 9) d, CAST(x'c3a9e9' AS TEXT) e, -9e999 f;
                 SELECT * FROM t; VALUES (1), (2.0), ('"\\');
-                .format csv
+                .mode csv
                 SELECT NULL a, '' b, 'x,"y"' c, -1 d, '=1+1' "@e", ' -2' f, char(9) || '+3' g, 'a;=1' h;
-                .format table
+                .mode table
                 SELECT '漢字' a, 1 b UNION ALL SELECT char(27), NULL;
                 """
             let expected = """

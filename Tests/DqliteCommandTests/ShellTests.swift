@@ -30,7 +30,7 @@
                 #expect(try await shell.enter(".tables") == "item\nv\\u{202e}\nshop> ")
                 #expect(try await shell.enter(".schema it%") == "CREATE TABLE item (id UNIQUE,\nname);\nshop> ")
                 for format in ["tsv", "csv", "json"] {
-                    try await shell.enter(".format " + format)
+                    try await shell.enter(".mode " + format)
                     let output = try await shell.enter("SELECT name FROM item;")
                     #expect(
                         output.contains("[2J") && !output.unicodeScalars.contains { "\u{1b}\u{9b}".contains("\($0)") })

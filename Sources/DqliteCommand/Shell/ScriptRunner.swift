@@ -298,7 +298,7 @@ actor ScriptRunner {
                 WHERE type = 'index' AND tbl_name LIKE \(pattern) ORDER BY name
                 """)
         case .mode where arguments.isEmpty: try StandardStreams.output(Array("\(self.formatter.format)\n".utf8))
-        case .mode, .format:
+        case .mode:
             guard arguments.count == 1, let format = OutputFormat(mode: arguments[0]) else {
                 throw ScriptFailure("the format must be table, tsv, csv, json, list, or line")
             }

@@ -1,7 +1,7 @@
 /// A line of `dqlite sql` that begins with a dot, as in `sqlite3`, or with a backslash, as in `psql`.
 struct ShellCommand {
     enum Name: String, CaseIterable {
-        case tables, schema, indexes, mode, format, headers, separator, timer, read, dump, `import`, help, quit, exit
+        case tables, schema, indexes, mode, headers, separator, timer, read, dump, `import`, help, quit, exit
     }
 
     static let help = """

@@ -120,7 +120,7 @@ struct UndoProcedureTests {
                 #expect(
                     unclear.status == 1 && unclear.errors.contains("several clusters") && unclear.errors.contains(first)
                 )
-                #expect(try await cluster.run(restore + " --cluster \(first)").hasPrefix("Restored bookmarks as of 20"))
+                #expect(try await cluster.run(restore + " --history \(first)").hasPrefix("Restored bookmarks as of 20"))
 
                 try await cluster.sql("DELETE FROM bookmark")
                 let refused = try await cluster.attempt("dqlite import --members 10.0.0.1:9001 --all restored")

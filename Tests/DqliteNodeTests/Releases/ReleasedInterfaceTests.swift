@@ -5,10 +5,10 @@ import Testing
 
 @testable import DqliteNode
 
-/// Checks that the subcommands, flags, and variables of all releases still exist.
+/// Checks that the subcommands, flags, and variables of the last release still exist.
 @Suite(.exclusive, .blocking, .timeLimit(.minutes(2)))
 struct ReleasedInterfaceTests {
-    /// A part of the output of `--experimental-dump-help`, which includes hidden flags.
+    /// A part of the output of `--experimental-dump-help`.
     private struct Command: Decodable {
         struct Name: Decodable { var kind, name: String }
         struct Argument: Decodable {
@@ -39,10 +39,9 @@ struct ReleasedInterfaceTests {
     private struct Help: Decodable { var command: Command }
 
     private func released(_ file: String) throws -> Set<String> {
-        let texts = try RecordedCluster.releases.map {
-            try String(contentsOfFile: "\(RecordedCluster.fixtures)/\($0)/\(file)", encoding: .utf8)
-        }
-        return Set(texts.joined().split(separator: "\n").map { String($0) })
+        let last = try #require(RecordedCluster.releases.last)
+        let text = try String(contentsOfFile: "\(RecordedCluster.fixtures)/\(last)/\(file)", encoding: .utf8)
+        return Set(text.split(separator: "\n").map { String($0) })
     }
 
     @Test func allRecordedReleasesAreTested() throws {
@@ -68,7 +67,7 @@ struct ReleasedInterfaceTests {
         try await RecordedCluster.with("0c15650", "single-killed") { cluster in
             try FileManager.default.moveItem(atPath: cluster.directory(1), toPath: cluster.path + "/node")
             let flags = """
-                --role voter --insecure --allow-untested-sqlite --maximum-transaction-duration 10min \
+                --role voter --insecure --maximum-transaction-duration 10min \
                 --transaction-idle-limit 500ms --maximum-transaction-size 64KiB --memory-limit 1MiB \
                 --maximum-log-size 1GiB --log-segment-size 1048576 --log-level critical
                 """

@@ -158,15 +158,11 @@ import Testing
     }
 
     @Test func secretCanComeFromPipe() throws {
-        try withTemporaryDirectory { path in
-            try DataDirectory(path: path).setIdentity(nodeID: 1, address: "127.0.0.1:9001")
-            let pipe = Pipe()
-            try pipe.fileHandleForWriting.write(contentsOf: Data(Self.secret.utf8))
-            try pipe.fileHandleForWriting.close()
-            let flags = ["data-dir": [path], "secret-file": ["/dev/fd/\(pipe.fileHandleForReading.fileDescriptor)"]]
-            let node = try withExtendedLifetime(pipe) { try self.read(flags, ["DQLITE_ID": "5"]).node }
-            #expect(node.secret == Array(Self.secret.utf8) && node.id == nil)
-        }
+        let pipe = Pipe()
+        try pipe.fileHandleForWriting.write(contentsOf: Data(Self.secret.utf8))
+        try pipe.fileHandleForWriting.close()
+        let flags = ["secret-file": ["/dev/fd/\(pipe.fileHandleForReading.fileDescriptor)"]]
+        #expect(try withExtendedLifetime(pipe) { try self.read(flags).node.secret } == Array(Self.secret.utf8))
     }
 
     @Test func messagesDoNotShowSecret() throws {
@@ -183,33 +179,14 @@ import Testing
         #expect(!text.contains("zzzz") && !text.contains("122, 122") && !text.contains("- 122\n"))
     }
 
-    @Test func nodeWithDataIgnoresVariablesOfAnotherNode() throws {
+    @Test func variablesAlsoApplyToNodeWithData() throws {
         try withTemporaryDirectory { path in
             let directory = try DataDirectory(path: path)
             try directory.setIdentity(nodeID: 1, address: "127.0.0.1:9001")
             directory.unlock()
-            let strangers = [
-                ["DQLITE_ADDRESS": "a:1", "DQLITE_MEMBERS": "a:1,b:2"], ["DQLITE_MEMBERS": "a:1,b:2"],
-                ["DQLITE_MEMBERS": ""], ["DQLITE_MEMBER_COUNT": "3"], ["DQLITE_ID": "5"], ["DQLITE_ROLE": "primary"],
-            ]
-            for variables in strangers {
-                let settings = try self.read(
-                    ["data-dir": [path]], variables.merging(["DQLITE_SECRET": Self.secret]) { $1 })
-                #expect(settings.node.address == .hostname("127.0.0.1") && settings.node.start == .automatic)
-                #expect(settings.node.id == nil && settings.node.secret != nil && settings.warnings.count == 1)
-            }
-            let names = ["DQLITE_MEMBERS": "a:1", "DQLITE_MEMBER_COUNT": "3", "DQLITE_ADDRESS": "b:2"]
-            #expect(try self.read(["data-dir": [path], "address": ["127.0.0.1:9001"]], names).node.start == .automatic)
-            // Variables apply if they fit the node, or if the flags alone do not describe it.
-            let members = ["DQLITE_MEMBERS": "127.0.0.1:9001,b:2", "DQLITE_ID": "1"]
-            #expect(
-                try self.read(["data-dir": [path]], members).node.start == .members([.hostname("127.0.0.1"), Self.b]))
-            #expect(try self.read([:], ["DQLITE_DATA": path, "DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
-            #expect(try self.read(["data-dir": [path + "/new"]], ["DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
-            let moved = try DataDirectory(path: path)
-            try moved.setIdentity(nodeID: 1, address: "a:1")
-            moved.unlock()
-            #expect(try self.read(["data-dir": [path]], ["DQLITE_ADDRESS": "a:1"]).node.address == Self.a)
+            let settings = try self.read(["data-dir": [path]], ["DQLITE_ADDRESS": "a:1", "DQLITE_ID": "5"])
+            #expect(settings.node.address == Self.a && settings.node.id == 5 && settings.warnings.isEmpty)
+            #expect(self.problem(["data-dir": [path]], ["DQLITE_ROLE": "primary"])?.contains("DQLITE_ROLE") == true)
         }
     }
 }

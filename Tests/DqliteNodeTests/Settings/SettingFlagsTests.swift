@@ -1,4 +1,3 @@
-import DqliteClient
 import Foundation
 import NodeProcess
 import TestSupport
@@ -22,25 +21,7 @@ struct SettingFlagsTests {
         let completions = try await Tool.run(["--generate-completion-script", "bash"]).output
         for flag in flags { #expect(help.contains("\n  \(flag) ") && completions.contains(flag), "\(flag)") }
         #expect(help.contains("800ms)") && completions.contains("standby"))
-        #expect(!help.contains("--log-archive") && !help.contains("--secret "))
-        #expect(try await Tool.run(["node", "--help-hidden"]).output.contains("--log-archive"))
-    }
-
-    @Test func logArchiveReceivesRemovedSegments() async throws {
-        try await withTemporaryDirectoryAsync { path in
-            let flags = ["--log-archive", path + "/archive", "--log-segment-size", "1MiB", "--checkpoint-pages", "100"]
-            let first = "segment-0000000000000001"
-            try await Tool.withNode(in: path, flags) { node in
-                try await TestServer.protobufEncoding.client(of: node.address) { client in
-                    try await client.execute("CREATE TABLE t AS SELECT 'the oldest row' AS a")
-                    while FileManager.default.fileExists(atPath: "\(path)/node/log/\(first)") {
-                        try await client.execute("UPDATE t SET a = randomblob(700000)")
-                    }
-                }
-            }
-            let segment = try Data(contentsOf: URL(filePath: "\(path)/archive/\(first)"))
-            #expect(segment.range(of: Data("the oldest row".utf8)) != nil)
-        }
+        #expect(!help.contains("--secret "))
     }
 
     @Test func variablesAndRepeatedFlagsFormOneCluster() async throws {

@@ -20,7 +20,7 @@ import Testing
         defaults.node.storage.memory.bytes = nil
         defaults.node.limits.memory.bytes = nil
         func table(_ title: String, _ settings: [Setting]) -> String {
-            let rows = settings.filter { $0.form != .hidden }.map { setting in
+            let rows = settings.map { setting in
                 let names = [setting.flag, setting.variable].compactMap { $0 }.map { "`\($0)`" }.joined(
                     separator: "<br>")
                 let choices = setting.choices.isEmpty ? "" : " Values: \(setting.choices.joined(separator: ", "))."

@@ -261,10 +261,6 @@ extension Setting {
             let fits = node.storage.logSegmentSize <= node.storage.maximumLogSize / 2
             return fits ? nil : "at most half of \(node.name(of: .logSize))"
         },
-        Setting(
-            "log-archive", property: "logArchive", form: .hidden,
-            help: "A directory for log files that the node no longer needs."
-        ) { value, settings in settings.node.logArchive = value.text },
     ]
 
     // MARK: Clients

@@ -10,8 +10,6 @@ package struct Setting: Sendable {
         case list
         /// A flag without a value.
         case toggle
-        /// A flag with a value, which `--help` and the manual omit.
-        case hidden
         /// No flag.
         case variableOnly
     }
@@ -92,7 +90,7 @@ struct SettingValue {
     var name: String
     /// The value without quotes, comments, and surrounding spaces.
     var text: String
-    /// The value with them. Earlier versions used this text, so existing directories and secrets can depend on it.
+    /// The value with them. The name of an existing directory, or the secret of a peer, can include them.
     var literal: String
     /// The file and the line, if the value is from a file.
     var place: String?
