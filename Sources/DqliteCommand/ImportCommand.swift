@@ -94,11 +94,10 @@ struct ImportCommand: AsyncParsableCommand {
     /// Names the command that loads the file, if it is CSV or SQL.
     private func advice(forText file: String, in name: String) -> String? {
         guard (try? FileStatus(of: file))?.kind == .regular,
-            let start = try? SmallFile.read(file, limit: 512), !start.isEmpty
+            let start = try? SmallFile.read(file, limit: 512), !start.isEmpty,
+            start.allSatisfy({ $0 >= 0x20 || $0.isSpace })
         else { return nil }
-        var decoder = TextDecoder(start: start, encoding: nil)
-        let text = decoder.decode(start)
-        guard text.allSatisfy({ $0 >= 0x20 || $0.isSpace }) else { return nil }
+        let text: ArraySlice<UInt8> = start.trimmingPrefix("\u{feff}".utf8)
         let path = file.contains(where: \.isWhitespace) ? "\"\(file)\"" : file
         let isSQL =
             file.lowercased().hasSuffix(".sql")

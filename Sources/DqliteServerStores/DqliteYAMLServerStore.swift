@@ -49,17 +49,15 @@ public struct DqliteYAMLServerStore: DqliteServerStore {
 
     private func read() throws -> [DqliteServer] {
         guard FileManager.default.fileExists(atPath: self.path) else { return [] }
-        let data: Data
-        do {
-            data =
-                try FileHandle(forReadingFrom: URL(filePath: self.path)).read(upToCount: Self.maximumSize + 1) ?? Data()
-        } catch {
-            throw self.error("cannot read the file: \(error.localizedDescription)")
+        let file: URL = URL(filePath: self.path).resolvingSymlinksInPath()
+        let attributes: [FileAttributeKey: Any]? = try? FileManager.default.attributesOfItem(atPath: file.path)
+        guard attributes?[.size] as? UInt64 ?? 0 <= Self.maximumSize else {
+            throw self.error("the file has more than 1 MiB")
         }
-        guard data.count <= Self.maximumSize else { throw self.error("the file has more than 1 MiB") }
-        let isUTF16 = data.starts(with: [0xff, 0xfe]) || data.starts(with: [0xfe, 0xff])
-        guard let text = String(data: data, encoding: isUTF16 ? .utf16 : .utf8) else {
-            throw self.error("the file is not text in UTF-8")
+        var encoding = String.Encoding.utf8
+        let text: String
+        do { text = try String(contentsOfFile: self.path, usedEncoding: &encoding) } catch {
+            throw self.error("cannot read the file as UTF-8: \(error.localizedDescription)")
         }
         let root: Node?
         do { root = try compose(yaml: text) } catch { throw self.error("the file is not valid YAML: \(error)") }

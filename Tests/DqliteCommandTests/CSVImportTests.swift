@@ -21,8 +21,9 @@ struct CSVImportTests {
         let files: [(text: String, encoding: String.Encoding, options: String)] = [
             (Self.text(), .utf8, "--csv"), (mark + Self.text(separator: ";", end: "\r\n") + "\r\n", .utf8, ""),
             (Self.text(separator: "|", end: "\r"), .utf8, ""), ("\n" + Self.text(end: ",,\n\n,,,\n \n"), .utf8, ""),
-            (mark + Self.text(separator: "\t", end: "\r\n"), .utf16LittleEndian, ""),
-            (mark + Self.text(), .utf16BigEndian, ""), (Self.text(), .utf16LittleEndian, ""),
+            (mark + Self.text(separator: "\t", end: "\r\n"), .utf16LittleEndian, "--encoding utf-16"),
+            (mark + Self.text(), .utf16BigEndian, "--encoding UTF-16"),
+            (Self.text(), .utf16LittleEndian, "--encoding utf-16le"), (mark + Self.text(), .utf8, "--encoding utf-8"),
             (mark + "sep=:\r\n" + Self.text(separator: ":"), .utf8, ""),
             ("Title, 1\n\n" + Self.text(separator: ";"), .utf8, "--skip 2"),
             (Self.text(separator: "^"), .utf8, "--separator ^"),
@@ -50,6 +51,32 @@ struct CSVImportTests {
 
             let advice = try await node.run([Node.program, "import", "--members", node.address, "shop", western])
             #expect(advice.status == 1 && advice.errors.contains("shop '.import \(western) TABLE'"))
+        }
+    }
+
+    @Test func encodingIsAnyThatTheSystemKnows() async throws {
+        try await Node.with { node in
+            func load(_ bytes: [UInt8], _ options: String) async throws -> Node.Ended {
+                let script = "BEGIN;\n.import \(options) /dev/stdin t\nSELECT * FROM t; ROLLBACK"
+                return try await node.sql("--no-header", script, input: bytes)
+            }
+            #expect(try await load([0x61, 10, 0xa3, 0xf3, 0x64, 0x9f], "--encoding windows-1250").output == "Łódź\n")
+            // The converter holds the last letter back, because an accent could follow it.
+            #expect(try await load([0x61, 10, 0x78, 0x61], "--encoding windows-1258").output == "xa\n")
+            // The first read of the file ends inside a surrogate pair.
+            let long = String(repeating: "😀", count: 70_000)
+            #expect(
+                try await load(Array(("a\n" + long).data(using: .utf16)!), "--encoding utf-16").output == long + "\n")
+            let failures: [([UInt8], String, String)] = [
+                ([0xff, 0xfe, 0x61, 0, 10, 0], "", "not UTF-8; name its encoding, such as --encoding utf-16 or"),
+                ([0x61, 0, 10, 0, 0x62], "--encoding utf-16le", "line 2"),
+                ([0x61, 10, 0x62, 10, 0xe9, 10, 0x63], "--encoding utf-8", "line 3"),
+                ([0x61], "--encoding klingon", "does not know the encoding"),
+            ]
+            for (bytes, options, cause) in failures {
+                let ended = try await load(bytes, options)
+                #expect(ended.status == 1 && ended.errors.contains(cause), "\(ended)")
+            }
         }
     }
 
@@ -95,7 +122,7 @@ struct CSVImportTests {
         let files = [
             (many + "7,x\n0,y\n", "UNIQUE constraint failed", "line 5002"), (many + "0\n", "has 1 cell,", "line 5002"),
             ("a,b\n1,2,3\n", "has 3 cells", "line 2"), ("a,b\n\n1,\"x\n2,y\n", "closing quote", "line 3"),
-            ("sep=,\r1,2\r2,\"x\"y\r", "text follows", "line 3"), ("a,b\n1,\0\n", "NUL", "line 2"),
+            ("sep=,\r1,2\r2,\"x\"y\r", "text follows", "line 3"), ("a,b\n1,\0\n", "not UTF-8", "line 2"),
             ("Title\na;b\n1;2\n", "--skip", "line 1"), ("1,5;2\n", "',' or ';'", "t.csv"), ("\n", "no rows", "t.csv"),
         ]
         try await Node.with { node in
@@ -110,7 +137,8 @@ struct CSVImportTests {
             #expect(try await node.sql(".tables\nSELECT count(*) n FROM t").output == "t\nn\n0\n")
 
             let whole = try node.file("t.csv", many, encoding: .utf16)
-            let sums = try await node.sql("--no-header", ".import \(whole) t\nSELECT sum(a), sum(length(b)) FROM t")
+            let sums = try await node.sql(
+                "--no-header", ".import --encoding utf-16 \(whole) t\nSELECT sum(a), sum(length(b)) FROM t")
             #expect(sums.output == "\(2500 * 2501 / 2)\t\(2500 * 62)\n" && sums.status == 0)
             #expect(sums.errors == "2500 rows imported (header in line 1, separator ',')\n")
         }

@@ -49,6 +49,13 @@ struct ServerStoreTests {
             }
             try await store.setServers([])
             #expect(try await store.servers() == [])
+            try Data().write(to: URL(filePath: path + "/cluster.yaml"))
+            #expect(try await store.servers() == [])
+            for (data, cause) in [(Data([0x23, 0xe9]), "UTF-8"), (Data(repeating: 10, count: 1 << 20 + 1), "1 MiB")] {
+                try data.write(to: URL(filePath: path + "/cluster.yaml"))
+                let error = await #expect(throws: DqliteServerStoreError.self) { try await store.servers() }
+                #expect(error?.message.contains(cause) == true)
+            }
         }
     }
 

@@ -6,7 +6,7 @@ struct CSVFile {
 
     let separator: UInt8
     private let file: InputFile
-    private var decoder: TextDecoder
+    private let converter: TextConverter?
     private var parser: CSVParser
     /// Text that the parser has not seen yet.
     private var text: [UInt8]
@@ -14,9 +14,8 @@ struct CSVFile {
     private var rowsToSkip: Int
 
     /// - Parameter separator: The separator, or `nil` to find it.
-    init(path: String, separator: UInt8?, encoding: TextDecoder.Encoding?, skipping rowsToSkip: Int)
-        async throws(ScriptFailure)
-    {
+    init(path: String, separator: UInt8?, encoding: String?, skipping rowsToSkip: Int) async throws(ScriptFailure) {
+        let converter: TextConverter? = try encoding.map(TextConverter.init)
         let file = try await InputFile(path: path)
         var (start, isAtEnd) = ([UInt8](), false)
         while start.count < Self.sampleSize, !isAtEnd {
@@ -30,18 +29,17 @@ struct CSVFile {
         if start.starts(with: [0x50, 0x4b, 3, 4]) || start.starts(with: [0xd0, 0xcf, 0x11, 0xe0]) {
             throw ScriptFailure("the file is a workbook or an archive; save the sheet as CSV")
         }
-        var decoder = TextDecoder(start: start, encoding: encoding)
-        var text = decoder.decode(start)
-        if isAtEnd { text += decoder.decode([]) }
+        var text: [UInt8] = converter?.convert(start, isLast: isAtEnd) ?? start
+        text.trimPrefix("\u{feff}".utf8)
         let declared = Self.takeSeparatorLine(from: &text)
         if let known = separator ?? declared {
             self.separator = known
         } else {
             self.separator = try Self.separator(in: text, isComplete: isAtEnd, skipping: rowsToSkip)
         }
-        self.parser = CSVParser(separator: self.separator, firstLine: declared == nil ? 1 : 2)
+        self.parser = CSVParser(separator: self.separator, firstLine: declared == nil ? 1 : 2, encoding: encoding)
         self.file = file
-        self.decoder = decoder
+        self.converter = converter
         self.text = text
         self.isAtEnd = isAtEnd
         self.rowsToSkip = rowsToSkip
@@ -58,7 +56,7 @@ struct CSVFile {
             self.parser.rows = []
             if self.isAtEnd || !rows.isEmpty { return rows }
             let bytes = try await self.file.read()
-            self.text = self.decoder.decode(bytes)
+            self.text = self.converter?.convert(bytes, isLast: bytes.isEmpty) ?? bytes
             self.isAtEnd = bytes.isEmpty
         }
     }

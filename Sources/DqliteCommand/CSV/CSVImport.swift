@@ -9,7 +9,7 @@ struct CSVImport {
     let path: String
     let table: String
     private var separator: UInt8?
-    private var encoding: TextDecoder.Encoding?
+    private var encoding: String?
     private var rowsToSkip = 0
     /// Whether the first row is a header, if the user has said so.
     private var hasHeader: Bool?
@@ -19,7 +19,7 @@ struct CSVImport {
     /// - Parameter separator: The separator of `.separator`, which an option overrides.
     init(arguments: [String], separator: UInt8?) throws(ScriptFailure) {
         var (rest, names) = (arguments[...], [String]())
-        var (separator, encoding, null) = (separator, TextDecoder.Encoding?.none, String?.none)
+        var (separator, encoding, null) = (separator, String?.none, String?.none)
         var (rowsToSkip, hasHeader) = (0, Bool?.none)
         while let word = rest.popFirst() {
             // sqlite3 accepts options with one dash too.
@@ -35,11 +35,7 @@ struct CSVImport {
                     throw ScriptFailure("--skip needs a number of rows")
                 }
                 rowsToSkip = count
-            case "encoding":
-                encoding = rest.popFirst().flatMap(TextDecoder.Encoding.init)
-                guard encoding != nil else {
-                    throw ScriptFailure("the encoding must be utf-8, utf-16le, utf-16be, or windows-1252")
-                }
+            case "encoding" where !rest.isEmpty: encoding = rest.popFirst()
             default: throw ScriptFailure("cannot use the option \(word); \(Self.usage)")
             }
         }

@@ -31,6 +31,7 @@ struct CSVParser {
     private enum Place { case start, plain, quoted, afterQuote, afterQuoteAndSpace }
 
     private let separator: UInt8
+    private let encoding: String
     private var place = Place.start
     private var line: Int
     private var isAfterReturn = false
@@ -41,7 +42,9 @@ struct CSVParser {
     /// The complete rows, which the caller removes.
     var rows: [CSVRow] = []
 
-    init(separator: UInt8, firstLine: Int) {
+    /// - Parameter encoding: The encoding that the user has named, for the message about invalid text.
+    init(separator: UInt8, firstLine: Int, encoding: String? = nil) {
+        self.encoding = encoding ?? "UTF-8"
         self.separator = separator
         self.line = firstLine
         self.cellLine = firstLine
@@ -71,9 +74,7 @@ struct CSVParser {
         let continuesBreak = byte == 10 && self.isAfterReturn
         self.isAfterReturn = byte == 13
         if isBreak, !continuesBreak { self.line += 1 }
-        if byte == 0 {
-            throw ScriptFailure("the file contains a NUL byte; save it as CSV in UTF-8", at: "line \(self.line)")
-        }
+        if byte == 0 { throw self.invalidText(in: self.line) }
         if self.place == .quoted {
             if byte == quote { self.place = .afterQuote } else { self.cell.append(byte) }
         } else if isBreak || byte == self.separator {
@@ -94,12 +95,14 @@ struct CSVParser {
         }
     }
 
+    private func invalidText(in line: Int) -> ScriptFailure {
+        ScriptFailure(
+            "the file is not \(self.encoding); name its encoding, such as --encoding utf-16 or windows-1252",
+            at: "line \(line)")
+    }
+
     private mutating func endCell(endsRow: Bool) throws(ScriptFailure) {
-        guard let text = String(validating: self.cell, as: UTF8.self) else {
-            throw ScriptFailure(
-                "the text is not valid Unicode; save the file as UTF-8, or add --encoding windows-1252",
-                at: "line \(self.cellLine)")
-        }
+        guard let text = String(validating: self.cell, as: UTF8.self) else { throw self.invalidText(in: self.cellLine) }
         guard self.row.cells.count < Self.maximumCells else {
             throw ScriptFailure("the row has more than \(Self.maximumCells) cells", at: "line \(self.row.line)")
         }

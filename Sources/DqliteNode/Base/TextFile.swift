@@ -1,6 +1,6 @@
 import DqliteFiles
 
-/// Reads a small file that a person has written, with any line ends, in UTF-8 or in UTF-16 with a byte order mark.
+/// Reads a small file that a person has written, in UTF-8 with any line ends.
 enum TextFile {
     /// A line without the spaces around it.
     struct Line {
@@ -33,7 +33,8 @@ enum TextFile {
             throw DqliteNodeError(.invalidConfiguration, "\(path) has more than 1 MiB, so it is not a settings file")
         }
         var lines: [Line] = []
-        let texts = self.text(of: bytes).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        let texts: [Substring] = String(decoding: bytes, as: UTF8.self)
+            .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         for (index, text) in texts.enumerated() {
             // Files that were concatenated can have a byte order mark on any line.
             let line = Line(text: text.drop { $0 == "\u{FEFF}" }.trimmed, place: "\(path):\(index + 1)")
@@ -44,16 +45,5 @@ enum TextFile {
             lines.append(line)
         }
         return lines
-    }
-
-    /// Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell writes.
-    private static func text(of bytes: [UInt8]) -> String {
-        let isBigEndian = bytes.starts(with: [0xfe, 0xff])
-        guard isBigEndian || bytes.starts(with: [0xff, 0xfe]) else { return String(decoding: bytes, as: UTF8.self) }
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { index in
-            let unit = UInt16(bytes[index]) | UInt16(bytes[index + 1]) << 8
-            return isBigEndian ? unit.byteSwapped : unit
-        }
-        return String(decoding: units, as: UTF16.self)
     }
 }

@@ -5,12 +5,12 @@ package struct PEMBlock {
     /// The block in the strict form that parsers accept.
     package let text: String
 
-    /// Finds the blocks of a file, whatever its line ends and its indentation are. The file may use UTF-16, have text
-    /// between the blocks, and lack the line breaks between them.
+    /// Finds the blocks of a file, whatever its line ends and its indentation are. The file may have text between the
+    /// blocks, and lack the line breaks between them.
     ///
     /// - Returns: `nil` if a block does not end.
     package static func all(in bytes: [UInt8]) -> [PEMBlock]? {
-        var rest = String(decoding: bytes.filter { $0 != 0 && $0 != 13 }, as: UTF8.self)[...]
+        var rest = String(decoding: bytes, as: UTF8.self)[...]
         var blocks: [PEMBlock] = []
         while let begin = rest.firstRange(of: "-----BEGIN ") {
             let label = String(rest[begin.upperBound...].prefix { $0 != "-" })

@@ -103,14 +103,16 @@ package final class TLSContext: Sendable {
             guard let parsed, parsed.count == blocks?.count else {
                 throw TLSFailure("\(path) contains an incomplete or damaged certificate")
             }
-            guard !parsed.isEmpty else { throw TLSFailure("\(path) contains no certificate in the PEM format") }
+            guard !parsed.isEmpty else {
+                throw TLSFailure("\(path) contains no certificate in the PEM format, or is not saved as UTF-8")
+            }
             return parsed
         }
 
         private static func key(in bytes: [UInt8], _ path: String) throws(TLSFailure) -> NIOSSLPrivateKey {
             let blocks = PEMBlock.all(in: bytes)
             guard blocks?.contains(where: \.isKey) != false else {
-                throw TLSFailure("\(path) contains no private key in the PEM format")
+                throw TLSFailure("\(path) contains no private key in the PEM format, or is not saved as UTF-8")
             }
             let block = blocks?.first(where: \.isKey)
             guard block?.isEncrypted != true else {

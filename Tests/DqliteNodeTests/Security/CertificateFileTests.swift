@@ -90,7 +90,9 @@
                     do { try TLSCredentials(tls, peerProtocol: "a").reload() } catch { return "\(error)" }
                     return ""
                 }
-                #expect(try problem { $0.key = try file(key.data(using: .utf16)!) } == "")
+                #expect(try problem { $0.key = try file(key.data(using: .utf16)!) }.hasSuffix("saved as UTF-8"))
+                let windows = "\u{feff}" + key.replacing("\n", with: "\r\n")
+                #expect(try problem { $0.key = try file(Data(windows.utf8)) } == "")
                 #expect(try problem { $0.key = try file(Data(key.replacing("\n", with: " ").utf8)) } == "")
                 #expect(try problem { $0.key = try file(Data(key.dropLast(40).utf8)) }.contains("incomplete"))
                 #expect(

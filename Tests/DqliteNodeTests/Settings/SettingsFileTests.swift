@@ -73,16 +73,13 @@ import Testing
         #expect(try self.read("DQLITE_DATA='a #b'").node.dataDirectory == "a #b")
     }
 
-    @Test func filesHaveSeveralEncodings() throws {
-        for encoding in [String.Encoding.utf16LittleEndian, .utf16BigEndian] {
-            let data = try #require("\u{FEFF}DQLITE_DATA=Bücher\r\n".data(using: encoding))
-            #expect(try self.read(data).node.dataDirectory == "Bücher")
-        }
+    @Test func settingsMustBeUTF8() throws {
         #expect(try self.read(#require("# Bücher\nDQLITE_DATA=a".data(using: .isoLatin1))).node.dataDirectory == "a")
-        let error = #expect(throws: DqliteNodeError.self) {
-            try self.read(#require("DQLITE_DATA=Bücher".data(using: .isoLatin1)))
+        for encoding in [String.Encoding.isoLatin1, .utf16, .utf16LittleEndian, .utf16BigEndian] {
+            let data = try #require("# One\r\nDQLITE_DATA=Bücher\r\n".data(using: encoding))
+            let error = #expect(throws: DqliteNodeError.self) { try self.read(data) }
+            #expect(error?.message.hasSuffix("save the file as UTF-8") == true)
         }
-        #expect(error?.message.hasSuffix("save the file as UTF-8") == true)
     }
 
     @Test func errorSaysWhereCredentialsForS3Belong() throws {
