@@ -52,23 +52,17 @@ package final class Log: Sendable {
 
     /// Opens the log in a directory, or creates one there.
     ///
-    /// - Parameter archive: A directory on the same file system, to which removed segments are moved. If `nil`, they
-    ///   are deleted.
     /// - Throws: ``LogError/damaged(file:offset:reason:)`` if the files are damaged. In that case, the files are
     ///   unchanged.
-    package convenience init(
-        directory: String, archive: String? = nil, configuration: LogConfiguration = LogConfiguration()
-    ) throws(LogError) {
+    package convenience init(directory: String, configuration: LogConfiguration = LogConfiguration()) throws(LogError) {
         let fileSystem: LogDirectory
         do throws(FileError) {
-            fileSystem = try LogDirectory(directory, archive: archive)
+            fileSystem = try LogDirectory(directory)
         } catch {
-            // Only the log's own files can be damaged, and the archive is not among them.
+            // Only the log's own files can be damaged, and the parent directory is not among them.
             let isOwn = [directory, directory + "/lock"].contains(error.file)
             throw isOwn || error.isDiskFull ? LogError(reading: error) : .failed(error)
         }
-        var configuration = configuration
-        configuration.archivesSegments = archive != nil
         try self.init(fileSystem: fileSystem, configuration: configuration)
     }
 

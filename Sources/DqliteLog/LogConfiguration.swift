@@ -14,8 +14,6 @@ package struct LogConfiguration: Hashable, Sendable {
     /// Whether the log allocates nothing ahead until ``Log/limitAllocations(_:)``. Before that, nobody knows how much
     /// space the stored entries need.
     package var awaitsAllocationLimit = false
-    /// Whether removed segments stay on the disk.
-    var archivesSegments = false
 
     package init() {}
 

@@ -14,7 +14,6 @@ package final class LogDirectory: LogFileSystem {
     package var path: String { self.directory.path }
     /// The path from the root, which remains valid if the process changes its working directory.
     private let absolutePath: String
-    private let archive: LogArchive?
     private let directory: OpenFile
     /// A copy of the directory may lack this file.
     private let lock: OpenFile?
@@ -22,13 +21,10 @@ package final class LogDirectory: LogFileSystem {
 
     /// Creates the directory if it is missing, and locks it.
     ///
-    /// - Parameters:
-    ///   - path: The directory. Its parent directory must exist.
-    ///   - archive: A directory on the same file system, to which removed segments are moved. It is created if it is
-    ///     missing. If `nil`, removed segments are deleted.
-    package init(_ path: String, archive: String? = nil) throws(FileError) {
-        self.directory = try Self.openDirectory(path)
-        self.archive = try archive.map { (path) throws(FileError) in try LogArchive(path) }
+    /// - Parameter path: The directory. Its parent directory must exist.
+    package init(_ path: String) throws(FileError) {
+        if try Files.ensureDirectory(path) { try Files.syncDirectory(path + "/..") }
+        self.directory = try OpenFile(path, .directory)
         self.absolutePath = (try? Files.resolved(path)) ?? path
         self.mode = .write
         let lock = try OpenFile.existing("lock", .write, in: self.directory)
@@ -42,18 +38,11 @@ package final class LogDirectory: LogFileSystem {
         self.directory = try OpenFile(path, .directory)
         self.absolutePath = (try? Files.resolved(path)) ?? path
         self.mode = []
-        self.archive = nil
         self.lock = try OpenFile.existing("lock", in: self.directory)
         try self.lock?.lock(shared: true)
     }
 
     deinit { self.lock?.unlock() }
-
-    /// Opens a directory, and durably creates it if it is missing.
-    static func openDirectory(_ path: String) throws(FileError) -> OpenFile {
-        if try Files.ensureDirectory(path) { try Files.syncDirectory(path + "/..") }
-        return try OpenFile(path, .directory)
-    }
 
     package func names() throws(FileError) -> [String] { try Files.names(in: self.path) }
 
@@ -74,14 +63,6 @@ package final class LogDirectory: LogFileSystem {
     }
 
     package func remove(_ name: String) throws(FileError) { try Files.remove(name, in: self.directory) }
-
-    package func retire(_ name: String) throws(FileError) {
-        // The log no longer needs the file, so it does not matter if it is already missing.
-        guard let archive = self.archive, Files.obstacle(name, in: self.directory)?.isMissing != true else {
-            return try self.remove(name)
-        }
-        try archive.add(name, from: self.directory)
-    }
 
     package func sync() throws(FileError) {
         #if PlantedDefects

@@ -21,9 +21,6 @@ package protocol LogFileSystem: Sendable {
     /// Deletes a file.
     func remove(_ name: String) throws(FileError)
 
-    /// Removes a file that was part of the log. Either deletes it or moves it to an archive.
-    func retire(_ name: String) throws(FileError)
-
     /// Makes created, renamed, and removed files durable.
     func sync() throws(FileError)
 }

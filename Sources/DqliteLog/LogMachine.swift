@@ -265,12 +265,10 @@ struct LogMachine: Sendable {
     /// - Parameter needed: The oldest entry that no checkpoint can release, or `nil` if there is none.
     func footprint(needing needed: LogIndex?) -> LogFootprint {
         var surplus = self.spareSize - self.configuration.segmentSize
-        if !self.configuration.archivesSegments {
-            let first = self.firstSegment(keptAfter: needed?.previous ?? self.map.lastIndex)
-            let isRetiring = if case .retire = self.currentAction { true } else { false }
-            surplus += self.segments.reduce(0) { $0 + ($1.number < first ? $1.size : 0) }
-            surplus += self.retiring.dropFirst(isRetiring ? 1 : 0).reduce(0) { $0 + $1.size }
-        }
+        let first = self.firstSegment(keptAfter: needed?.previous ?? self.map.lastIndex)
+        let isRetiring = if case .retire = self.currentAction { true } else { false }
+        surplus += self.segments.reduce(0) { $0 + ($1.number < first ? $1.size : 0) }
+        surplus += self.retiring.dropFirst(isRetiring ? 1 : 0).reduce(0) { $0 + $1.size }
         let isAllocating = if case .preparing = self.spare { true } else { false }
         let hasSeveral = self.segments.count > 1
         return LogFootprint(

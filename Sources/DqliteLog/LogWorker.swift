@@ -85,7 +85,7 @@ struct LogWorker: Sendable {
             }
             try file.sync()
         case .retire(let number):
-            try self.fileSystem.retire(Segment.name(number))
+            try self.fileSystem.remove(Segment.name(number))
             // Sync after each removal. If a crash restored an older segment but not a newer one, recovery would report
             // damage.
             try self.fileSystem.sync()

@@ -200,6 +200,5 @@ struct UncheckedFileSystem: LogFileSystem {
     }
     func rename(_ name: String, to newName: String) throws(FileError) { try self.disk.rename(name, to: newName) }
     func remove(_ name: String) throws(FileError) { try self.disk.remove(name) }
-    func retire(_ name: String) throws(FileError) { try self.disk.retire(name) }
     func sync() throws(FileError) { try self.disk.sync() }
 }

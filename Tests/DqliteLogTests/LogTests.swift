@@ -99,24 +99,21 @@ import Testing
         }
     }
 
-    @Test func removedSegmentsAreArchived() throws {
+    @Test func removedSegmentsAreDeleted() throws {
         try Self.withDirectory { path in
-            let log = try Log(
-                directory: path + "/log", archive: path + "/archive", configuration: Self.configuration())
+            let log = try Log(directory: path + "/log", configuration: Self.configuration())
             try log.save(HardState(term: Term(1)))
             for index in UInt64(1)...600 { try Self.append([Self.entry(index)], to: log) }
+            let first = path + "/log/segment-0000000000000001"
+            #expect(FileManager.default.fileExists(atPath: first))
             let truncation = log.truncateHead(LogRetention(checkpoints: LogIndex(500)))
             #expect(truncation.firstIndex > LogIndex(1))
             try Self.append([Self.entry(601)], to: log)
             log.close()
-            // Together with the archived segments, the log is complete.
-            for name in try FileManager.default.contentsOfDirectory(atPath: path + "/archive") {
-                try FileManager.default.moveItem(atPath: path + "/archive/" + name, toPath: path + "/log/" + name)
-            }
-            let whole = try Log(directory: path + "/log", configuration: Self.configuration())
-            #expect(whole.status.firstIndex == LogIndex(1))
-            try Self.check(whole, through: 601)
-            whole.close()
+            #expect(!FileManager.default.fileExists(atPath: first))
+            let rest = try Log(directory: path + "/log", configuration: Self.configuration())
+            #expect(rest.status.firstIndex == truncation.firstIndex && rest.status.lastIndex == LogIndex(601))
+            rest.close()
         }
     }
 

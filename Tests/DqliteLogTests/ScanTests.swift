@@ -9,8 +9,8 @@ import Testing
 
 /// Damage to the real files of a log, while it runs and before it starts.
 @Suite(.exclusive) struct ScanTests {
-    static func filledLog(in path: String, archive: String? = nil) throws -> Log {
-        let log = try Log(directory: path, archive: archive, configuration: LogTests.configuration())
+    static func filledLog(in path: String) throws -> Log {
+        let log = try Log(directory: path, configuration: LogTests.configuration())
         try log.save(HardState(term: Term(1)))
         for start in stride(from: UInt64(1), through: 600, by: 20) {
             try log.appendAndWait((start..<start + 20).map { LogTests.entry($0) })
@@ -129,56 +129,12 @@ import Testing
         }
     }
 
-    /// A node gives up its data for damage, so the place of the archive must never count as that.
-    @Test(arguments: [0o300, 0o500, 0o000] as [mode_t]) func closedParentOfArchiveIsNoDamage(mode: mode_t) throws {
-        try LogTests.withDirectory { path in
-            try Self.filledLog(in: path + "/log").close()
-            try #require(mkdir(path + "/closed", mode) == 0)
-            defer { chmod(path + "/closed", 0o700) }
-            let result = Result { () throws(LogError) in
-                try Log(directory: path + "/log", archive: path + "/closed/archive").close()
-            }
-            // Root can use any folder.
-            guard case .failure(let error) = result else { return #expect(geteuid() == 0) }
-            #expect(!error.isDamage)
-        }
-    }
-
     @Test func onlyFaultsOfTheFileAreDamage() {
         for code in [EACCES, EIO, EISDIR] {
             #expect(LogError(reading: .init(.open, file: "a/b", code: code)).file == "b")
         }
         for code in [EMFILE, ENFILE, ENOMEM, ENOSPC, EDQUOT, EROFS, EWOULDBLOCK] {
             #expect(!LogError(reading: .init(.open, file: "a/b", code: code)).isDamage)
-        }
-    }
-
-    @Test func archiveKeepsSegmentsOfEarlierLogs() throws {
-        try LogTests.withDirectory { path in
-            let archive = path + "/archive"
-            func archiveAll(_ log: Log) {
-                _ = log.truncateHead(LogRetention(checkpoints: LogIndex(600)))
-                log.close()
-                #expect(log.failure == .closed)
-            }
-            func files() throws -> [String: Data] {
-                let names = try FileManager.default.subpathsOfDirectory(atPath: archive).filter {
-                    $0.contains("segment")
-                }
-                return try Dictionary(names.map { ($0, try Data(contentsOf: URL(filePath: archive + "/" + $0))) }) {
-                    $1
-                }
-            }
-            try Self.filledLog(in: path + "/first").close()
-            try FileManager.default.copyItem(atPath: path + "/first", toPath: path + "/restored")
-            archiveAll(try Log(directory: path + "/first", archive: archive))
-            let first = try files()
-            #expect(first.keys.sorted() == (1...4).map { Segment.name($0) })
-            archiveAll(try Self.filledLog(in: path + "/second", archive: archive))
-            archiveAll(try Log(directory: path + "/restored", archive: archive))
-            let all = try files()
-            #expect(all.count == 12 && all.keys.count { $0.hasPrefix("log-") } == 4)
-            #expect(first.allSatisfy { all[$0.key] == $0.value })
         }
     }
 }

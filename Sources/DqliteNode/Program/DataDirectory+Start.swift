@@ -58,7 +58,7 @@ extension DataDirectory {
     func openLog(of node: Greeter.Node, _ configuration: DqliteNodeConfiguration, logger: Logger) throws -> Log {
         var settings = configuration.log
         settings.awaitsAllocationLimit = true
-        let log = try Log(directory: self.log, archive: configuration.logArchive, configuration: settings)
+        let log = try Log(directory: self.log, configuration: settings)
         if log.tornBytes > 0 {
             logger.notice(
                 "Removed an incomplete write from the end of the log",

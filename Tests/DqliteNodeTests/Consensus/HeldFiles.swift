@@ -50,6 +50,5 @@ final class HeldFiles: LogFileSystem {
         try self.directory.rename(name, to: newName)
     }
     func remove(_ name: String) throws(FileError) { try self.directory.remove(name) }
-    func retire(_ name: String) throws(FileError) { try self.directory.retire(name) }
     func sync() throws(FileError) { try self.directory.sync() }
 }

@@ -62,9 +62,6 @@ public struct DqliteNodeConfiguration: Sendable {
         get { self.previousClusterSecret?.bytes }
         set { self.previousClusterSecret = newValue.map { ClusterSecret($0) } }
     }
-    /// A directory for log files that the node no longer needs, in the same file system as ``dataDirectory``. If `nil`,
-    /// the node deletes them.
-    public var logArchive: String?
     /// The schedule for backups of all databases. By default, the node makes none.
     public var backups = Backups()
     /// The backup of all changes, which can be restored to a time. By default, there is none.

@@ -48,7 +48,7 @@ package final class SimulatedDisk: LogFileSystem {
         var names: [String: Int] = [:]
         var durableNames: [String: Int] = [:]
         var pendingNames: [NameChange] = []
-        var retired: [String: [UInt8]] = [:]
+        var retired: [String] = []
         var isCrashed = false
         var faults = Faults()
         var syncs = 0
@@ -67,8 +67,8 @@ package final class SimulatedDisk: LogFileSystem {
     package var syncs: Int { self.state.withLock { $0.syncs } }
     /// The size of all files together, in bytes.
     package var usedSpace: Int { self.state.withLock { $0.usedSpace } }
-    /// The contents of the segments that the log has removed.
-    package var retired: [String: [UInt8]] { self.state.withLock { $0.retired } }
+    /// The names of the segments that the log has removed.
+    package var retired: [String] { self.state.withLock { $0.retired } }
 
     /// The contents of all files, as readers see them.
     package var files: [String: [UInt8]] {
@@ -229,12 +229,8 @@ package final class SimulatedDisk: LogFileSystem {
                 throw FileError(.remove, file: name, code: 2, reason: "the file is missing")
             }
             state.pendingNames.append(.removed(name))
+            if name.hasPrefix("segment-") { state.retired.append(name) }
         }
-    }
-
-    package func retire(_ name: String) throws(FileError) {
-        self.state.withLock { state in state.retired[name] = state.names[name].map { state.nodes[$0]!.current } }
-        try self.remove(name)
     }
 
     package func sync() throws(FileError) {
