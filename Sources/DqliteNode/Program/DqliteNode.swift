@@ -381,7 +381,9 @@ public final class DqliteNode: Service {
         return try await blocking { [configuration = self.configuration] in
             do {
                 try directory.checkFolders()
-                var node = try directory.prepare(node, log: configuration.log, logger: logger)
+                try directory.checkHasNoUnfinishedImport()
+                try Format1Conversion(directory: directory).run(configuration.log, logger: logger)
+                var node = node
                 if isFirst { try directory.renewIfRestored(configuration, logger: logger) }
                 let identity =
                     try directory.identity()

@@ -79,13 +79,11 @@ import Testing
     }
 
     @Test func tablesAboutOtherNodesForgetOldOnes() {
-        let (log, keys) = (RecordedLog(), PeerKeys(ClusterSecret([1])))
+        let log = RecordedLog()
         let greeter = Self.greeter(Logger(label: "test") { _ in log })
         for node in 0..<10 * 256 { greeter.log(PeerError.secret, about: "node-\(node)") }
         for node in [0, 10 * 256 - 1, 0] { greeter.log(PeerError.secret, about: "node-\(node)") }
         #expect(log.events.withLock { $0.count } > 10 * 256)
-        for node in 0..<UInt64(10 * 1024) { keys.confirm([2], for: node) }
-        #expect((0..<UInt64(10 * 1024)).count { keys.key(for: $0) == [2] } == 1024)
     }
 
     @Test func resolverRemembersRecentHostsOnly() async throws {

@@ -144,19 +144,6 @@ struct Format1TrialTests {
         }
     }
 
-    @Test(arguments: RecordedCluster.releases)
-    func onlyConvertedNodeRunsWithoutSecretUntilItHasOne(release: String) async throws {
-        try await RecordedCluster.with(release, "cluster-stopped") { cluster in
-            let directory = try DataDirectory(path: cluster.directory(2))
-            let needs = try [nil, nil, [UInt8](repeating: 7, count: 16), nil].map { secret in
-                let node = Greeter.Node(
-                    id: 2, address: "", directory: DirectoryID(rawValue: 0), secret: secret, needsSecret: true)
-                return try directory.prepare(node, log: Self.log, logger: RecordedCluster.logger).needsSecret
-            }
-            #expect(needs == (release == "0c15650" ? [false, false, true, true] : [true, true, true, true]))
-        }
-    }
-
     @Test func nodeThatJoinedWithWildcardAddressKeepsIt() throws {
         try withTemporaryDirectory { path in
             var configuration = DqliteNodeConfiguration(address: .hostname("0.0.0.0", port: 9002), dataDirectory: path)

@@ -47,8 +47,6 @@ struct Format1Conversion {
                     try self.copyLog(of: NodeID(identity.nodeID), configuration)
                 }
                 try self.step()
-                try self.directory.replace(self.directory.secretExemption, with: [])
-                try self.step()
                 try self.directory.replace(self.directory.identityPath, with: try identity.sealedBytes())
             }
             if try Files.exists(self.converted) {
@@ -155,6 +153,13 @@ struct Format1Conversion {
 
     private static func isOfLog(_ name: String) -> Bool {
         name.wholeMatch(of: /segment-[0-9a-f]{16}|(term|manifest)-(1|2|new)|spare|lock/) != nil
+    }
+}
+
+extension DataDirectory {
+    /// Whether the directory must be converted before its log can be used.
+    var hasFormat1: Bool {
+        get throws(DqliteNodeError) { try self.identityBytes().flatMap(Format1.identity) != nil }
     }
 }
 

@@ -79,7 +79,6 @@ package final class Greeter: Sendable {
     }
 
     let node: Node
-    private let keys: PeerKeys?
     private let logger: Logger
     /// Called with the reason when this node must stop, because its cluster conflicts with that of another node.
     private let failed: @Sendable (DqliteNodeError) -> Void
@@ -104,7 +103,6 @@ package final class Greeter: Sendable {
         retire: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         self.node = node
-        self.keys = node.secret.map { PeerKeys($0) }
         self.logger = logger
         self.failed = failed
         self.join = join
@@ -224,7 +222,7 @@ package final class Greeter: Sendable {
         hello.newestVersion = UInt64(self.node.version.rawValue)
         hello.clusterVersion = UInt64(self.state.withLock { $0.newest.version.rawValue })
         hello.moves = self.node.moves.bytes
-        var greeting = try Greeting(side, hello, keys: self.keys)
+        var greeting = try Greeting(side, hello, secret: self.node.secret)
         greeting.confirmed = self.state.withLock { $0.confirmed }
         return greeting
     }

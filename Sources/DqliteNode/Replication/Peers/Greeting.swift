@@ -23,10 +23,7 @@ struct Greeting: Sendable {
     private static let maximumSize = 4096
 
     private let side: Side
-    /// The forms of the secret, or `nil` if this node has none.
-    private let keys: PeerKeys?
-    /// The key of the proof that the accepting side has sent, until it has received a valid response.
-    private var offeredKey: [UInt8]?
+    private let secret: ClusterSecret?
     /// The frame with this node's PeerHello. The connecting side sends it before it receives anything.
     private(set) var hello: ByteBuffer
     private var own: PeerHello
@@ -36,9 +33,9 @@ struct Greeting: Sendable {
     private(set) var other: PeerHello?
     private var otherFrame = ByteBuffer()
 
-    init(_ side: Side, _ hello: PeerHello, keys: PeerKeys?) throws(WireEncodingError) {
+    init(_ side: Side, _ hello: PeerHello, secret: ClusterSecret?) throws(WireEncodingError) {
         self.side = side
-        self.keys = keys
+        self.secret = secret
         self.own = hello
         self.hello = try Self.frame(hello)
     }
@@ -61,11 +58,10 @@ struct Greeting: Sendable {
                     self.own.movedTo = address
                     self.hello = try Self.frame(self.own)
                 }
-                self.offeredKey = self.keys?.key(for: hello.serverID)
                 reply.writeImmutableBuffer(self.hello)
-                var proofs = self.proof(of: .accepting, key: self.offeredKey)
-                // The other node may know only one of two secrets. The oldest version accepts only one proof.
-                if let previous = self.keys?.secret.previous, hello.supported > .oldest {
+                var proofs = self.proof(of: .accepting, key: self.secret?.bytes)
+                // The other node may know only one of two secrets.
+                if let previous = self.secret?.previous {
                     proofs += self.proof(of: .accepting, key: previous)
                 }
                 reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: proofs)))
@@ -74,25 +70,17 @@ struct Greeting: Sendable {
         guard let frame = try Self.nextFrame(&bytes) else { return false }
         let proof: PeerProof = try frame.dqliteMessage()
         let parts = [Array(proof.proof.prefix(SHA256.size)), Array(proof.proof.dropFirst(SHA256.size))]
-        let key = self.keys?.secret.keys.first { key in
+        let key = self.secret?.keys.first { key in
             parts.contains { Self.areEqual($0, self.proof(of: self.side.other, key: key)) }
         }
-        guard self.keys == nil ? proof.proof.isEmpty : key != nil else {
+        guard self.secret == nil ? proof.proof.isEmpty : key != nil else {
             if let other, other.directoryID == self.own.directoryID { throw PeerError.copyWithOtherSecret(other) }
             throw PeerError.secret
         }
-        if let key, key != self.keys?.secret.previous, let other { self.keys?.confirm(key, for: other.serverID) }
-        self.offeredKey = nil
         if self.side == .connecting {
             reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: self.proof(of: .connecting, key: key))))
         }
         return true
-    }
-
-    /// Call this when an accepted connection ends. If the greeting is incomplete, the other node may have rejected the
-    /// form of the secret.
-    func end() {
-        if let key = self.offeredKey, let other = self.other { self.keys?.doubt(key, for: other.serverID) }
     }
 
     private func proof(of side: Side, key: [UInt8]?) -> [UInt8] {

@@ -73,10 +73,7 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
         }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.greetingTimeout?.cancel()
-        self.greeting?.end()
-    }
+    func handlerRemoved(context: ChannelHandlerContext) { self.greetingTimeout?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.received.receive(self.unwrapInboundIn(data))
