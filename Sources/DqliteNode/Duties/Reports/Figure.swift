@@ -84,9 +84,6 @@ struct Figure: Sendable {
             label: "dqlite_node_certificate_expiry_timestamp_seconds",
             "When the node's certificate or its authority expires, in seconds since 1970", value: Self.expiry),
         Figure(
-            label: "dqlite_node_certificate_expiry_seconds", "The older name of the time of expiry",
-            value: Self.expiry),
-        Figure(
             label: "dqlite_node_has_security_warning",
             "1 if a certificate expires soon, or the node cannot use a changed certificate or list of permissions",
             value: { $0.securityWarning.isEmpty ? 0 : 1 }),
