@@ -76,7 +76,7 @@ let package = Package(
         // Protocol: encoding primitives, generated messages in Swift and C, and their framing in NIO buffers.
         .target(name: "DqliteWire", swiftSettings: settings),
         .target(name: "DqliteProtocol", dependencies: ["DqliteWire"], swiftSettings: settings),
-        // Neither this target nor CDqliteSQLite uses `pkgConfig`. With it, SwiftPM prints a warning if the library is
+        // No target for a system library uses `pkgConfig`. With it, SwiftPM prints a warning if the library is
         // missing, even for packages that depend only on the client.
         .target(name: "CDqliteProtocol", linkerSettings: [.linkedLibrary("protobuf-c")]),
         .target(
@@ -133,6 +133,7 @@ let package = Package(
 
         // Node.
         .systemLibrary(name: "CDqliteSQLite"),
+        .systemLibrary(name: "CDqliteZlib"),
         .target(name: "CReplicaPager", dependencies: ["CChecksum", "CDqliteSQLite"]),
         .target(name: "CSQLFunctions", dependencies: ["CDqliteSQLite"]),
         .target(
@@ -146,9 +147,9 @@ let package = Package(
         .target(
             name: "DqliteNode",
             dependencies: [
-                "CChecksum", "DqliteEngine", "DqliteFiles", "DqliteFraming", "DqliteLog", "DqliteLogging",
-                "DqliteMembership", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport", "DqliteValues",
-                "DqliteWire", logging,
+                "CChecksum", "CDqliteZlib", "DqliteEngine", "DqliteFiles", "DqliteFraming", "DqliteLog",
+                "DqliteLogging", "DqliteMembership", "DqliteProtocol", "DqliteRaft", "DqliteThreads", "DqliteTransport",
+                "DqliteValues", "DqliteWire", logging,
                 .product(name: "AsyncHTTPClient", package: "async-http-client", condition: withS3),
                 .product(name: "Crypto", package: "swift-crypto", condition: withS3),
                 .product(name: "Metrics", package: "swift-metrics"),

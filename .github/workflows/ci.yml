@@ -39,7 +39,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - run: apt-get update && apt-get install -y make libsqlite3-dev
+      - run: apt-get update && apt-get install -y make libsqlite3-dev zlib1g-dev
       - run: make demo
       - run: make test
 

@@ -30,7 +30,7 @@ import Testing
         ],
         "DqliteNode": [
             "DqliteFiles", "DqliteEngine", "DqliteFraming", "DqliteLog", "DqliteMembership", "DqliteProtocol",
-            "DqliteRaft",
+            "DqliteRaft", "CDqliteZlib",
             "DqliteThreads", "DqliteTransport", "DqliteWire", "Logging", "Metrics", "NIOCore", "NIOHTTP1", "NIOPosix",
             "ServiceLifecycle", "AsyncHTTPClient", "Crypto", "NIOSSL", "DqliteValues", "DqliteLogging", "CChecksum",
         ],

@@ -142,7 +142,6 @@ final class BackupSite: DqliteBackupStorage {
 
     /// Returns `true` if an object has a text, as it is stored or in a compressed block.
     func contains(_ text: String) async throws -> Bool {
-        let zlib = Zlib(names: self.settings.zlibNames)
         for name in try await self.objects() {
             guard let bytes = try await self.base.get(name) else { continue }
             if Data(bytes).has(text) { return true }
@@ -151,7 +150,7 @@ final class BackupSite: DqliteBackupStorage {
                 let isPart: Bool = block.part < object.content.partChecksums.count
                 let part: [UInt8]? =
                     isPart ? try await self.base.get(History.name(ofPart: block.part, of: name)) : object.rest
-                if let part, Data(try block.records(in: part, of: name, zlib) ?? []).has(text) { return true }
+                if let part, Data(try block.records(in: part) ?? []).has(text) { return true }
             }
         }
         return false

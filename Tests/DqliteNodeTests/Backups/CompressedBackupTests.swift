@@ -12,16 +12,16 @@ import Testing
 
 @testable import DqliteNode
 
-/// When a leader compresses its backup, and what a reader makes of it (rules 43 and 66).
+/// When a leader compresses its backup, and what a reader makes of it (rule 66).
 @Suite(.exclusive, .timeLimit(.minutes(5)))
 struct CompressedBackupTests {
     /// Has 1.2 MB, half of which zlib can save.
     private static let digits: DqliteQuery = "CREATE TABLE digits AS SELECT hex(randomblob(600000)) AS value"
 
-    /// Returns the formats in the headers of the rounds and the bases, except for some.
-    private func formats(in site: BackupSite, except old: [String] = []) async throws -> Set<UInt8> {
+    /// Returns the formats in the headers of the rounds and the bases.
+    private func formats(in site: BackupSite) async throws -> Set<UInt8> {
         var formats: Set<UInt8> = []
-        for name in try await site.objects() where !name.contains(".") && !old.contains(name) {
+        for name in try await site.objects() where !name.contains(".") {
             if let bytes = try await site.base.get(name), !bytes.isEmpty { formats.insert(bytes[8]) }
         }
         return formats
@@ -33,59 +33,14 @@ struct CompressedBackupTests {
         return sizes
     }
 
-    @Test func compressionBeginsWhenNoRollbackIsPossible() async throws {
+    @Test func leaderCompressesFromTheStart() async throws {
         try await BackupSite.with { site in
-            try await site.withCluster {
-                if $0.id == 1 { $0.newestVersion = ClusterVersion(rawValue: 5) }
-            } _: { cluster, client in
-                await cluster.stop(1)
-                try await cluster.start(1) { $0.newestVersion = .newest }
-                try await client.execute(Self.digits)
-                try await client.write(1...3)
-                try await cluster.waitForBackup()
-                #expect(try await self.formats(in: site) == [1])
-
-                _ = try await client.withConnection { try await $0.raiseClusterVersion() }
-                let old: [String] = try await site.objects()
-                try await client.write(4...6)
-                try await cluster.waitForBackup()
-                #expect(try await self.formats(in: site, except: old) == [2])
-            }
-            #expect(try await site.checkAllMoments().last == 6)
-            #expect(try await DqliteBackupReader(site.settings).check() == [])
-        }
-    }
-
-    @Test func leaderWithoutZlibContinuesAndReaderWithoutZlibSaysSo() async throws {
-        let log = RecordedLog()
-        try await BackupSite.with { site in
-            try await site.withCluster(logger: Logger(label: "test") { _ in log }) {
-                if $0.id == 2 { $0.continuousBackup.zlibNames = ["libmissing.so"] }
-            } _: { cluster, client in
+            try await site.withCluster(nodes: 1) { cluster, client in
                 try await client.write(1...3)
                 try await cluster.waitForBackup()
                 #expect(try await self.formats(in: site) == [2])
-                try await cluster.makeLeader(2)
-                let old: [String] = try await site.objects()
-                try await client.write(4...6)
-                try await cluster.waitForBackup()
-                #expect(try await self.formats(in: site, except: old) == [1])
-                #expect(try await cluster.backup().error == "")
             }
-            #expect(log.events.withLock { $0.count { $0.message.contains("cannot compress") } } == 1)
-            #expect(try await site.checkAllMoments().last == 6)
-
-            var settings: DqliteNodeConfiguration.ContinuousBackup = site.settings
-            settings.zlibNames = ["libmissing.so"]
-            let (backup, file) = (try await DqliteBackupReader(settings), site.path + "/none.db")
-            #expect(try await backup.databases().databases.map(\.name) == ["ledger"])
-            let first: DqliteBackupReader = try backup.selecting(moment: 1)
-            let errors: [DqliteNodeError?] = [
-                await #expect(throws: DqliteNodeError.self) { try await first.restore("ledger", to: file) },
-                await #expect(throws: DqliteNodeError.self) { try await backup.check() },
-            ]
-            #expect(errors.allSatisfy { $0?.message.contains("install zlib") == true })
-            #expect(!FileManager.default.fileExists(atPath: file))
+            #expect(try await site.checkAllMoments().last == 3)
         }
     }
 
@@ -132,14 +87,13 @@ struct CompressedBackupTests {
     func wrongBlockIsDamage(kind: String) async throws {
         try await BackupSite.with { site in
             let (name, object) = try await Self.storeRound(at: site)
-            let zlib: Zlib = try #require(Zlib(names: site.settings.zlibNames))
             var (content, block): (BackupObject, [UInt8]) = (object.content, object.rest ?? [])
             switch kind {
             case "garbage": block.reverse()
             case "cut": block.removeLast(5)
             case "longer", "shorter":
                 let zeros = [UInt8](repeating: 0, count: kind == "longer" ? 1 << 20 : 4100)
-                block = try #require(zlib.compressed(zeros[...]))
+                block = try #require(Zlib.compressed(zeros[...], level: .fast))
             // These pages would need 16 TB.
             case "huge": content.databases[0].storedPages = .max
             default: break

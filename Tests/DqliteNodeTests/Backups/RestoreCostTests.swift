@@ -60,12 +60,11 @@ struct RestoreCostTests {
 
     /// Runs a node that stores a round only on request. In each round, every tenant adds its number to its row.
     private func withTenants(
-        _ count: Int, on site: BackupSite, version: ClusterVersion = .newest,
+        _ count: Int, on site: BackupSite,
         _ body: (_ store: (_ rounds: Int) async throws -> Void, DqliteTestCluster) async throws -> Void
     ) async throws {
         try await site.withCluster(nodes: 1) {
             ($0.continuousBackup.interval, $0.continuousBackup.sizes.part) = (.seconds(3600), 5)
-            $0.newestVersion = version
         } _: { cluster, client in
             func store(_ sql: String) async throws {
                 try await cluster.waitForBackup()
@@ -152,17 +151,26 @@ struct RestoreCostTests {
 
     @Test func historyWhoseListsHaveNoChecksumContinues() async throws {
         try await BackupSite.with { site in
-            try await self.withTenants(3, on: site, version: ClusterVersion(rawValue: 5)) { store, cluster in
+            try await self.withTenants(3, on: site) { store, cluster in
                 try await store(3)
                 await cluster.stop(1)
                 // These are the bytes of 0.4.0.
                 for name in try await site.objects() where !name.contains(".") {
                     let object = try StoredObject(bytes: try #require(try await site.base.get(name)))
                     var content = object.content
-                    content.listChecksum = 0
+                    (content.listChecksum, content.blockSizes) = (0, [])
+                    func records(of part: Int, in bytes: [UInt8]?) throws -> [UInt8] {
+                        try object.blocks.filter { $0.part == part }.flatMap { try $0.records(in: bytes ?? []) ?? [] }
+                    }
+                    for part in content.partChecksums.indices {
+                        let partName = History.name(ofPart: part, of: name)
+                        let plain = try records(of: part, in: try await site.base.get(partName))
+                        content.partChecksums[part] = StoredObject.checksum(of: plain)
+                        try await site.base.put(partName, bytes: plain)
+                    }
                     var (bytes, body) = (Array("dqlitbak\u{1}\0\0\0".utf8), [UInt8]())
                     body.append(integer: UInt64(content.protobufBytes().count))
-                    body += content.protobufBytes() + (object.rest ?? [])
+                    body += try content.protobufBytes() + records(of: content.partChecksums.count, in: object.rest)
                     bytes.append(integer: StoredObject.checksum(of: body))
                     try await site.base.put(name, bytes: bytes + body)
                 }

@@ -22,8 +22,6 @@ extension DqliteNodeConfiguration {
         /// How to reach S3.
         public var s3 = S3()
         package var sizes = Sizes()
-        /// The names of zlib on Linux and on macOS. Tests remove them.
-        package var zlibNames: [String] = ["libz.so.1", "/usr/lib/libz.1.dylib"]
 
         /// Creates the default settings for a location.
         public init(location: String? = nil) { self.location = location }

@@ -8,14 +8,12 @@ struct BackupKeeper: Sendable {
     let member: Membership
     let data: LocalData
     let settings: DqliteNodeConfiguration.ContinuousBackup
-    let zlib: Zlib?
     let status = Watchers(BackupStatus())
 
     init(member: Membership, data: LocalData, settings: DqliteNodeConfiguration.ContinuousBackup) {
         self.member = member
         self.data = data
         self.settings = settings
-        self.zlib = settings.isEnabled ? Zlib(names: settings.zlibNames) : nil
     }
 
     /// Returns the state of the continuous backup, or `nil` if there is none.
@@ -130,10 +128,6 @@ struct BackupKeeper: Sendable {
             "dqlite.backup": "\(settings.place)", "retention": "\(Quantity.description(settings.retention))",
         ]
         self.member.logger.info("The leader stores a continuous backup", metadata: metadata)
-        if self.zlib == nil {
-            self.member.logger.warning(
-                "This node cannot compress the continuous backup", metadata: ["advice": "\(Zlib.advice)"])
-        }
         guard settings.storage == nil, case .directory(let path)? = settings.location.flatMap(BackupLocation.init),
             DataDirectory.enclosing(path + "/") != nil
         else { return }

@@ -66,7 +66,7 @@ extension BackupWriter {
         let age = Duration.milliseconds(abs(round.time.milliseconds - Int64(clamping: entry.changesSinceMilliseconds)))
         // A compressed page takes about half the space. We can therefore allow twice as many changed pages before the
         // next base, and a restore still downloads about the same number of bytes.
-        let limit = UInt64(entry.pageCount) * (self.zlib == nil ? 1 : 2)
+        let limit = UInt64(entry.pageCount) * 2
         return entry.changesSince != 0 && age >= min(self.settings.retention, .seconds(86400))
             || entry.changedPages > max(limit, UInt64(self.settings.sizes.changesPerBase))
     }
@@ -93,8 +93,8 @@ extension BackupWriter {
             }
             content.databases[0].storedPages += UInt32(part.records.count / StoredObject.recordSize)
             let name = self.names.name(ofBase: id, parts: content.partChecksums.count)
-            let (bytes, sizes) = try await blocking { [zlib = self.zlib?.thorough, records = part.records] in
-                PageBlock.pack(records, sizes: records.isEmpty ? [] : [records.count], zlib)
+            let (bytes, sizes) = try await blocking { [records = part.records] in
+                PageBlock.pack(records, sizes: records.isEmpty ? [] : [records.count], level: .thorough)
             }
             content.blockSizes += sizes
             guard part.records.count == size * StoredObject.recordSize else {

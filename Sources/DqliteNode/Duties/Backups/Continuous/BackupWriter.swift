@@ -80,14 +80,6 @@ final class BackupWriter: Sendable {
         return settings
     }
 
-    /// The library for new objects, or `nil` if this node lacks it, or if the cluster can still return to a program
-    /// that could not continue them (rule 43).
-    var zlib: Zlib? {
-        let view: ClusterView = self.member.driver.view
-        let isCommitted: Bool = self.member.driver.appliedIndex >= view.configurationIndex
-        return isCommitted && view.configuration.version >= .compressedBackups ? self.keeper.zlib : nil
-    }
-
     var member: Membership { self.keeper.member }
     var names: History { self.shared.withLock { $0.names } }
 
@@ -284,10 +276,10 @@ final class BackupWriter: Sendable {
         let parts: Int = content.partChecksums.count
         var (content, rest): (BackupObject, [UInt8]) = (content, [])
         for part in 0...parts {
-            let zlib: Zlib? = self.hasTimeToCompress(part) ? self.zlib : nil
+            let level: Zlib.Level? = self.hasTimeToCompress(part) ? .fast : nil
             let (bytes, sizes) = try await blocking {
                 let records: [UInt8] = try part < parts ? pages.read(part) : pages.rest
-                return PageBlock.pack(records, sizes: blocks[part, default: []].map(\.size), zlib)
+                return PageBlock.pack(records, sizes: blocks[part, default: []].map(\.size), level: level)
             }
             content.blockSizes += sizes
             if part < parts {

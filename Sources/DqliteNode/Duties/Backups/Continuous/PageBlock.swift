@@ -19,26 +19,22 @@ struct PageBlock: Sendable {
 
     /// Returns the pages with their numbers, or `nil` if the block is damaged. Takes CPU time.
     ///
-    /// - Parameters:
-    ///   - bytes: The bytes of the part from the position `start` on.
-    ///   - name: The object, for an error.
-    func records(in bytes: [UInt8], from start: Int = 0, of name: String, _ zlib: Zlib?) throws -> [UInt8]? {
+    /// - Parameter bytes: The bytes of the part from the position `start` on.
+    func records(in bytes: [UInt8], from start: Int = 0) throws -> [UInt8]? {
         let stored: ArraySlice<UInt8> = bytes[(self.range.lowerBound - start)..<(self.range.upperBound - start)]
-        guard self.isCompressed else { return Array(stored) }
-        guard let zlib else {
-            throw DqliteNodeError(.backup, "\(name) is compressed, but this system cannot read that; \(Zlib.advice)")
-        }
-        return try zlib.decompressed(stored, size: self.size)
+        return try self.isCompressed ? Zlib.decompressed(stored, size: self.size) : Array(stored)
     }
 
     /// Returns the bytes of a part, and the stored size of each block. Takes CPU time.
     ///
-    /// - Parameter sizes: The sizes of the blocks in `records`.
-    static func pack(_ records: [UInt8], sizes: [Int], _ zlib: Zlib?) -> (bytes: [UInt8], sizes: [UInt32]) {
-        guard let zlib else { return (records, sizes.map { UInt32($0) }) }
+    /// - Parameters:
+    ///   - sizes: The sizes of the blocks in `records`.
+    ///   - level: The level of compression, or `nil` for none.
+    static func pack(_ records: [UInt8], sizes: [Int], level: Zlib.Level?) -> (bytes: [UInt8], sizes: [UInt32]) {
+        guard let level else { return (records, sizes.map { UInt32($0) }) }
         var (bytes, stored, rest): ([UInt8], [UInt32], ArraySlice<UInt8>) = ([], [], records[...])
         for size in sizes {
-            let block: ArraySlice<UInt8> = zlib.compressed(rest.prefix(size))?[...] ?? rest.prefix(size)
+            let block: ArraySlice<UInt8> = Zlib.compressed(rest.prefix(size), level: level)?[...] ?? rest.prefix(size)
             bytes += block
             stored.append(UInt32(block.count))
             rest = rest.dropFirst(size)

@@ -79,7 +79,7 @@ struct StoredObject: Sendable {
 
     static func bytes(of content: BackupObject, rest: [UInt8]) -> [UInt8] {
         var content = content
-        // Without a compressed block, the object keeps the format that older programs read.
+        // Without a compressed block, the object needs only the first format.
         if content.blocks?.contains(where: \.isCompressed) == false { content.blockSizes = [] }
         content.listChecksum = Self.checksum(of: content)
         let message = content.protobufBytes()

@@ -73,7 +73,6 @@ struct Assembly {
 
     let storage: any DqliteBackupStorage
     let history: History
-    let zlib: Zlib?
     let targets: [Target]
     /// If the rounds have other databases too: the likely size of their lists. Only these lists and the pages of the
     /// targets are then read, and the digests stand in for the checksums of the objects.
@@ -98,7 +97,7 @@ struct Assembly {
         // Only the checksums of whole objects tell which one is damaged.
         for target in failed { target.reset() }
         try await Self(
-            storage: self.storage, history: self.history, zlib: self.zlib, targets: failed, progress: self.progress
+            storage: self.storage, history: self.history, targets: failed, progress: self.progress
         ).run()
     }
 
@@ -195,9 +194,9 @@ struct Assembly {
                     for share in piece.shares { share.target.fail(error.description, since: piece.since) }
                 case .success(let (start, bytes)):
                     self.progress(piece.shares.reduce(0) { $0 + $1.block.size })
-                    try await blocking { [zlib] in
+                    try await blocking {
                         for (target, block) in piece.shares {
-                            if let records = try block.records(in: bytes, from: start, of: piece.source, zlib) {
+                            if let records = try block.records(in: bytes, from: start) {
                                 try target.add(records)
                             } else {
                                 target.fail("\(piece.source) is damaged", since: piece.since)

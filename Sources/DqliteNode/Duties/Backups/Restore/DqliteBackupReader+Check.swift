@@ -24,7 +24,7 @@ extension DqliteBackupReader {
         // A leader may have deleted expired objects since the listing.
         let history = try await self.storage.histories(of: self.cluster).first { $0.name == self.historyName }
         guard let history, history.oldest > self.history.oldest else { return problems }
-        var current = Self(self.storage, history, self.zlib)
+        var current = Self(self.storage, history)
         current.work = self.work
         return try await current.check(attempts: attempts - 1, find)
     }
@@ -70,8 +70,8 @@ extension DqliteBackupReader {
                 let isPart: Bool = part < object.content.partChecksums.count
                 let source: String = isPart ? History.name(ofPart: part, of: name) : name
                 let bytes: [UInt8] = isPart ? try await self.storage.part(part, of: name, object) : object.rest ?? []
-                let isIntact: Bool = try await blocking { [zlib] in
-                    try blocks.allSatisfy { try $0.records(in: bytes, of: source, zlib) != nil }
+                let isIntact: Bool = try await blocking {
+                    try blocks.allSatisfy { try $0.records(in: bytes) != nil }
                 }
                 if !isIntact { throw UnusableObject(description: "\(source) is damaged") }
             }
@@ -91,7 +91,7 @@ extension DqliteBackupReader {
             return ["the newest restore point cannot be restored: \(error)"]
         }
         let targets = databases.map { Assembly.Target($0, file: nil) }
-        try await Assembly(storage: self.storage, history: self.history, zlib: self.zlib, targets: targets).run()
+        try await Assembly(storage: self.storage, history: self.history, targets: targets).run()
         return targets.compactMap { target in
             target.failure.map {
                 "the newest restore point cannot restore \(target.entry.name.debugDescription): \($0.reason)"

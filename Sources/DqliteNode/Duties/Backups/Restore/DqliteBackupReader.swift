@@ -12,7 +12,7 @@ import DqliteWire
 /// ```
 ///
 /// A reader knows the moments that were stored when it was created. Its methods throw ``DqliteNodeError``, the errors
-/// of the storage, or `CancellationError`. To read compressed pages, it needs the system's zlib.
+/// of the storage, or `CancellationError`.
 public struct DqliteBackupReader: Sendable {
     /// A database at a moment.
     public struct Database: Hashable, Sendable {
@@ -42,7 +42,6 @@ public struct DqliteBackupReader: Sendable {
 
     let storage: any DqliteBackupStorage
     let history: History
-    let zlib: Zlib?
     /// The round for calls without a time, unless that is the newest one.
     private var selected: History.Round?
     /// The histories that end with moments which a later leader has not seen, such as the last one of a leader that
@@ -71,10 +70,9 @@ public struct DqliteBackupReader: Sendable {
         self = matches[0]
     }
 
-    init(_ storage: any DqliteBackupStorage, _ history: History, _ zlib: Zlib?) {
+    init(_ storage: any DqliteBackupStorage, _ history: History) {
         self.storage = storage
         self.history = history
-        self.zlib = zlib
     }
 
     /// Lists the histories of all clusters that have used a storage, the oldest cluster first. Throws if there is none.
@@ -85,11 +83,10 @@ public struct DqliteBackupReader: Sendable {
             throw DqliteNodeError(
                 .backup, "\(settings.place) has no continuous backup; name the location that contains history-ID")
         }
-        let zlib = Zlib(names: settings.zlibNames)
         return histories.filter { !$0.isSuperseded }.map { history in
-            var reader = Self(storage, history, zlib)
+            var reader = Self(storage, history)
             reader.branches = histories.filter { $0.isSuperseded && $0.label == history.label }.map {
-                Self(storage, $0, zlib)
+                Self(storage, $0)
             }
             return reader
         }
@@ -258,7 +255,7 @@ public struct DqliteBackupReader: Sendable {
         // The lists of the rounds differ a little.
         let listSize = entries.count < round.databases.count ? round.protobufBytes().count * 9 / 8 + 256 : nil
         let assembly = Assembly(
-            storage: self.storage, history: self.history, zlib: self.zlib, targets: targets, listSize: listSize
+            storage: self.storage, history: self.history, targets: targets, listSize: listSize
         ) { size in
             done += size
             self.work.report("Reading the backup", done: done, of: max(done, total * StoredObject.recordSize))
@@ -351,7 +348,7 @@ public struct DqliteBackupReader: Sendable {
             let entries = database.map { content.entry(of: $0).map { [$0] } ?? [] } ?? content.databases
             if entries.isEmpty { break }
             let targets = entries.map { Assembly.Target($0, file: nil) }
-            try await Assembly(storage: self.storage, history: self.history, zlib: self.zlib, targets: targets).run()
+            try await Assembly(storage: self.storage, history: self.history, targets: targets).run()
             guard let since = targets.compactMap(\.failure?.since).min() else {
                 advice =
                     self.history.moments(at: candidate.time) == [candidate]
