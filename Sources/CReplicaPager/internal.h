@@ -478,7 +478,7 @@ struct rp_database {
     rp_file file;
     rp_checksums checksums;
     rp_vfs vfs[RP_PRIVATE + 1]; // indexed by rp_view_kind
-    atomic_uint maximum_transaction_pages;
+    uint32_t maximum_transaction_pages;
     uint32_t memory_pages;
     bool quota_grows;
     bool keeps_pages_beyond_size;

@@ -47,7 +47,9 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     database->last_in_flight = &database->first_in_flight;
     const rp_options defaults = {0};
     if (options == NULL) options = &defaults;
-    rp_set_transaction_limit(database, options->maximum_transaction_pages);
+    uint32_t limit = options->maximum_transaction_pages;
+    if (limit == 0) limit = DEFAULT_MAXIMUM_TRANSACTION_PAGES;
+    database->maximum_transaction_pages = limit < RP_MAXIMUM_TRANSACTION_PAGES ? limit : RP_MAXIMUM_TRANSACTION_PAGES;
     database->memory_pages = options->memory_pages > 0 ? options->memory_pages : DEFAULT_MEMORY_PAGES;
     database->quota_grows = options->quota_grows;
     database->keeps_pages_beyond_size = options->keeps_pages_beyond_size;
@@ -69,12 +71,6 @@ int rp_open(const char *path, const rp_options *options, rp_database **out) {
     }
     *out = database;
     return SQLITE_OK;
-}
-
-void rp_set_transaction_limit(rp_database *database, uint32_t pages) {
-    if (pages == 0) pages = DEFAULT_MAXIMUM_TRANSACTION_PAGES;
-    if (pages > RP_MAXIMUM_TRANSACTION_PAGES) pages = RP_MAXIMUM_TRANSACTION_PAGES;
-    atomic_store_explicit(&database->maximum_transaction_pages, pages, memory_order_relaxed);
 }
 
 int rp_close_file(rp_database *database) {

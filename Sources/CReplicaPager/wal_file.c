@@ -150,7 +150,7 @@ static int wal_write(sqlite3_file *base, const void *bytes, int count, sqlite3_i
                 atomic_fetch_add(&view->database->rejected_frame_writes, 1);
                 return SQLITE_IOERR_WRITE;
             }
-            uint32_t limit = atomic_load_explicit(&view->database->maximum_transaction_pages, memory_order_relaxed);
+            uint32_t limit = view->database->maximum_transaction_pages;
             if (part.frame - view->captured > limit) {
                 file->limit_hit = true;
                 return SQLITE_FULL;

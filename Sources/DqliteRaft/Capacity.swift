@@ -1,4 +1,4 @@
-/// The ability of a follower to store and apply entries (rules 21 and 51). Older nodes report nothing.
+/// The ability of a follower to store and apply entries (rules 21 and 51).
 package struct Capacity: Hashable, Sendable {
     /// Whether the node cannot apply its next committed entry, or has many left to apply. In both cases, it would keep
     /// clients waiting if it became the leader.
@@ -7,12 +7,9 @@ package struct Capacity: Hashable, Sendable {
     package var log: Int?
     /// Whether the log has failed to allocate more.
     package var logIsFull = false
-    /// The number of bytes by which the database files can grow, or `nil` if it is not known.
+    /// The number of bytes by which the database files can grow, or `nil` if it is not known. It excludes the growth by
+    /// all acknowledged entries, and includes the space that the log can free.
     package var files: Int?
-    /// Whether the node reserves disk space for the growth of its database files when it stores an entry, which older
-    /// nodes do not. If so, `files` already excludes the growth by all acknowledged entries, and includes the space
-    /// that the log can free.
-    package var reservesGrowth = false
     /// Whether the node has stored all its entries, and is receiving a message with further ones.
     package var isReceiving = false
 
@@ -27,7 +24,6 @@ package struct Capacity: Hashable, Sendable {
     /// Returns `true` unless the node is known to lack `size` bytes for a command with this demand.
     func hasSpace(_ size: Int, for demand: SpaceDemand) -> Bool {
         guard demand.total > 0, let files = self.files, files < Self.largestSize else { return true }
-        // The figure of an older node includes the MiB that it must keep free.
-        return self.reservesGrowth ? files >= size : demand.isLarge || files - (1 << 20) >= size
+        return files >= size
     }
 }

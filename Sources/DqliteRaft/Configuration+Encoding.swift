@@ -17,6 +17,11 @@ extension Configuration {
         case invalidID(NodeID)
     }
 
+    /// The flags that a server can have: 1 if it awaits a vote, 2 if its role is automatic, and 4 if it has moved.
+    private static func knownFlags(of version: ClusterVersion) -> UInt8 {
+        version.rawValue >= 6 ? 7 : version.rawValue >= 3 ? 3 : 1
+    }
+
     /// Returns the data of a configuration entry.
     ///
     /// It consists of the version, the time and the number of the cluster ID, the number of servers, and for each
@@ -28,18 +33,21 @@ extension Configuration {
         Self.append(self.cluster?.created ?? 0, to: &bytes)
         Self.append(self.cluster?.number ?? 0, to: &bytes)
         Self.append(UInt64(self.servers.count), to: &bytes)
+        var moves: [Move] = []
         for server in self.servers {
             Self.append(server.id.rawValue, to: &bytes)
             bytes.append(contentsOf: server.address.utf8.prefix { $0 != 0 })
             bytes.append(0)
             bytes.append(server.role.rawValue)
             Self.append(server.directory?.rawValue ?? 0, to: &bytes)
-            let isAutomatic = server.isAutomatic && self.version >= .automaticRoles
-            let flags: UInt8 = (server.awaitsVote ? 1 : 0) | (isAutomatic ? 2 : 0)
-            bytes.append(server.lastMove == nil ? flags : flags | 4)
+            var flags: UInt8 = (server.awaitsVote ? 1 : 0) | (server.isAutomatic ? 2 : 0)
+            if server.lastMove != nil { flags |= 4 }
+            flags &= Self.knownFlags(of: self.version)
+            bytes.append(flags)
+            if flags & 4 != 0, let move = server.lastMove { moves.append(move) }
         }
         bytes.append(contentsOf: repeatElement(0, count: (8 - bytes.count % 8) % 8))
-        for move in self.servers.compactMap(\.lastMove) { Self.append(move.rawValue, to: &bytes) }
+        for move in moves { Self.append(move.rawValue, to: &bytes) }
         return bytes
     }
 
@@ -49,14 +57,14 @@ extension Configuration {
         guard let format = rest.popFirst() else { throw .truncated }
         let version = ClusterVersion(rawValue: format)
         guard version >= .oldest else { throw .unknownFormat(format) }
-        guard version <= .newest else { throw .newerVersion(version) }
+        guard version <= .newestDecodable else { throw .newerVersion(version) }
         let cluster = ClusterID(created: try Self.popWord(from: &rest), number: try Self.popWord(from: &rest))
         let count = try Self.popWord(from: &rest)
         // A server takes at least 19 bytes. Check the count before allocating memory for the servers.
         guard count <= UInt64(rest.count / 19) else { throw .truncated }
         var servers: [Server] = []
         servers.reserveCapacity(Int(count))
-        let knownFlags: UInt8 = version >= .moves ? 7 : version >= .automaticRoles ? 3 : 1
+        let knownFlags: UInt8 = Self.knownFlags(of: version)
         var moved: [Int] = []
         for _ in 0..<count {
             let id = NodeID(try Self.popWord(from: &rest))

@@ -55,7 +55,7 @@ package struct Configuration: Hashable, Sendable {
     /// The newest format that the members may use.
     package var version: ClusterVersion
 
-    package init(cluster: ClusterID? = nil, servers: [Server] = [], version: ClusterVersion = .oldest) {
+    package init(cluster: ClusterID? = nil, servers: [Server] = [], version: ClusterVersion = .minimum) {
         self.version = version
         self.cluster = cluster
         self.servers = servers
@@ -69,7 +69,7 @@ package struct Configuration: Hashable, Sendable {
     /// This configuration for a new cluster, whose roles no client has assigned.
     package var withAutomaticRoles: Configuration {
         var changed = self
-        for position in self.servers.indices { changed.servers[position].isAutomatic = self.version >= .automaticRoles }
+        for position in self.servers.indices { changed.servers[position].isAutomatic = true }
         return changed
     }
 

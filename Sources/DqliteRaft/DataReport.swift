@@ -1,11 +1,10 @@
 /// The part of a Raft message that describes stored data: whether that of the sender is damaged or has lost entries,
-/// and what the sender knows about that of other members (rules 46 and 47). Older nodes send no report, and ignore
-/// those of other nodes.
+/// and what the sender knows about that of other members (rules 46 and 47).
 package struct DataReport: Hashable, Sendable {
     /// A leader's decision about a follower whose databases are damaged.
     package enum Repair: Hashable, Sendable {
-        /// The sender is not a leader, or is too old to read reports.
-        case unsupported
+        /// The sender is not a leader.
+        case undecided
         /// The follower must keep its data.
         case wait
         /// The cluster no longer needs the follower's log and vote.
@@ -16,7 +15,7 @@ package struct DataReport: Hashable, Sendable {
     package var isDamaged = false
     /// Whether the sender knows that its data directory has lost entries or votes.
     package var isRestored = false
-    package var repair = Repair.unsupported
+    package var repair = Repair.undecided
     /// The newest term and committed index that the sender has seen in each member's data directory. A receiver that is
     /// behind its own sighting has lost data.
     package var sightings: [Sighting] = []

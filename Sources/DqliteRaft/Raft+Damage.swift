@@ -39,15 +39,6 @@ extension Raft {
 
     /// Processes the leader's decision about the data of this node, unless a newer message has overtaken it.
     mutating func received(_ repair: DataReport.Repair, round: UInt64) {
-        guard self.isDamaged, round >= self.acknowledgment.round else { return }
-        switch repair {
-        case .proceed: self.mayReplaceData = true
-        case .wait: break
-        case .unsupported:
-            // A leader of an older release sends no decision, so the follower decides from the committed configuration.
-            // It must not be awaiting a vote, because such a leader makes it a voter again as soon as it has caught up.
-            guard self.isCommittedNonVoter, self.configuration[self.id]?.awaitsVote == false else { return }
-            self.mayReplaceData = true
-        }
+        if repair == .proceed, self.isDamaged, round >= self.acknowledgment.round { self.mayReplaceData = true }
     }
 }

@@ -99,7 +99,7 @@ extension Raft {
         if request.term < self.term {
             return self.sendWhenDurable(response(false, term: self.term), to: sender)
         }
-        // A candidate of an older version does not notice itself that it has lost entries.
+        // The candidate may not have learned yet that it has lost entries.
         let hasLostEntries = request.lastLogIndex < self.sightedIndex(of: sender, in: request.directory)
         if self.isRestored || hasLostEntries || (self.protectsLeader && !request.disruptLeader) {
             let term = request.preVote ? request.term : self.term

@@ -151,6 +151,8 @@ extension Raft {
             self.leadership?.announcesCommit = true
             self.sendAppends()
             self.becomeFollower(term: self.term, leader: nil)
+        } else if !hadCommittedInTerm, self.hasCommittedInTerm {
+            self.raiseToMinimumVersion()
         }
     }
 

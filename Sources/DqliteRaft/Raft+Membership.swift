@@ -93,6 +93,15 @@ extension Raft {
         return self.hasCommittedInTerm
     }
 
+    /// Raises a version below the minimum (rule 43). Call this at the first commit of the term, when no other change
+    /// can be in progress. It asks no member, because a node without that version is nobody's peer.
+    mutating func raiseToMinimumVersion() {
+        guard self.configuration.version < .minimum else { return }
+        var raised: Configuration = self.configuration
+        raised.version = .minimum
+        self.appendConfiguration(raised)
+    }
+
     @discardableResult
     mutating func appendConfiguration(_ configuration: Configuration) -> LogIndex {
         let index = self.appendOwn(kind: .configuration, data: configuration.encoded())
@@ -168,13 +177,13 @@ extension Configuration {
             guard let position = self.servers.firstIndex(where: { $0.id == id }) else { throw .unknownServer(id) }
             var server: Server = self.servers[position]
             // A member without a vote can have any directory, but a move needs one that it refers to.
-            if self.version >= .moves, !server.hasSeat, server.directory != directory {
+            if !server.hasSeat, server.directory != directory {
                 server.directory = moves.last == nil ? nil : directory
             }
             guard server.owns(directory, with: moves) else { break }
             // Another member may still have this address in the configuration, because it has moved too.
             server.address = address
-            if self.version >= .moves, server.directory != nil { server.lastMove = moves.last }
+            if server.directory != nil { server.lastMove = moves.last }
             changed.servers[position] = server
         case .assign(let id, let role):
             if let server = self[id], server.role == role, !server.awaitsVote { throw .sameRole(id) }
@@ -183,7 +192,7 @@ extension Configuration {
             guard let position = self.servers.firstIndex(where: { $0.id == id }) else { throw .unknownServer(id) }
             changed.servers[position].role = role
             changed.servers[position].awaitsVote = false
-            changed.servers[position].isAutomatic = isAutomatic && self.version >= .automaticRoles
+            changed.servers[position].isAutomatic = isAutomatic
         case .replace(let id, let successor):
             guard let server = self[id], server.hasSeat, server.isAutomatic else { throw .unknownServer(id) }
             guard let position = self.servers.firstIndex(where: { $0.id == successor && $0.canTakeSeat }) else {

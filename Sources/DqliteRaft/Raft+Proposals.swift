@@ -16,6 +16,8 @@ extension Raft {
         self.checkInvariants()
         defer { self.checkInvariants() }
         try self.requireLeadership(term: term)
+        // The command may have a newer format than the stored version, so it must follow the raise (rule 43).
+        if self.configuration.version < .minimum { throw .noCommitInTerm }
         guard data.count <= self.settings.maximumEntrySize else {
             throw .entryTooLarge(limit: self.settings.maximumEntrySize)
         }

@@ -49,12 +49,10 @@ extension Raft {
         self.term >= sighting.term && self.log.lastIndex >= sighting.index
     }
 
-    /// Lets a restored node vote again if it has caught up, and the leader has removed its old vote. With a leader of
-    /// an older release, catching up is enough, because that leader may never remove the vote.
+    /// Lets a restored node vote again if it has caught up, and the leader has removed its old vote.
     mutating func endRestoration(after request: AppendEntries) {
         guard let lost = self.lostState, self.hasReached(lost), self.commitIndex >= request.leaderCommit,
-            self.log.term(at: self.commitIndex) == self.term,
-            self.isCommittedNonVoter || request.report.repair == .unsupported
+            self.log.term(at: self.commitIndex) == self.term, self.isCommittedNonVoter
         else { return }
         self.lostState = nil
         // The node may have forgotten a vote in this term. Record one for the leader, so that it cannot vote twice.
@@ -105,7 +103,7 @@ extension Raft {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait
                 report.urges = self.urges(self.outbox[position].to)
             } else {
-                report.repair = .unsupported
+                report.repair = .undecided
                 report.urges = false
             }
             self.outbox[position].message.report = report

@@ -10,7 +10,8 @@ package enum RaftError: Error, Hashable, Sendable {
     case queueFull(limit: Int)
     /// The entry is larger than `limit` bytes.
     case entryTooLarge(limit: Int)
-    /// The leader cannot change the configuration yet, because no entry of its term is committed.
+    /// No entry of the leader's term is committed, so it can neither change the configuration, nor raise the version
+    /// for a command.
     case noCommitInTerm
     /// An earlier configuration change is not committed yet, or a promotion is in progress.
     case changeInProgress

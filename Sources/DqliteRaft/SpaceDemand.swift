@@ -5,12 +5,9 @@ package struct SpaceDemand: Hashable, Sendable {
     /// The space that a follower must have. For the first part of a commit group, this includes what the others will
     /// need.
     package var total = 0
-    /// Whether the proposer has asked those followers that report no ``Capacity/reservesGrowth``.
-    package var isLarge = false
 
-    package init(entry: Int = 0, total: Int = 0, isLarge: Bool = false) {
+    package init(entry: Int = 0, total: Int = 0) {
         self.entry = entry
         self.total = max(entry, total)
-        self.isLarge = isLarge
     }
 }

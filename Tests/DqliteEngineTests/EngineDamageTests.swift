@@ -74,7 +74,8 @@ import Testing
         #expect(engine.log.now.entries.count == entries)
         #expect(Array(engine.engine.damage.keys) == [DatabaseKey("test")])
         #expect(failure { try engine.session() }?.message == error?.message)
-        #expect(failure { try engine.engine.beginRaftSnapshot { _ in } } != nil)
+        let lost = try engine.engine.beginRaftSnapshot { _ in }.nextFile()
+        #expect(lost?.name == "test" && lost?.oldestUsableCopy != nil)
         #expect(try engine.session("other").query("SELECT count(*) FROM t").rows == [[.integer(2000)]])
     }
 

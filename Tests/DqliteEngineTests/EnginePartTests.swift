@@ -22,7 +22,7 @@ struct EnginePartTests {
     }
 
     private func engine(_ change: (inout EngineConfiguration) -> Void = { _ in }) throws -> TestEngine {
-        try .holdingCommits(after: "CREATE TABLE t (a)", version: .parts) {
+        try .holdingCommits(after: "CREATE TABLE t (a)") {
             Self.useParts(&$0)
             change(&$0)
         }
@@ -50,7 +50,7 @@ struct EnginePartTests {
     private func follower(of leader: TestEngine) throws -> TestEngine {
         let (log, state) = (MemoryReplicator(), leader.log.now)
         log.change { ($0.entries, $0.committed) = (state.entries, state.committed) }
-        return try TestEngine(log: log, leads: false, version: .parts, Self.useParts)
+        return try TestEngine(log: log, leads: false, Self.useParts)
     }
 
     private func rowsOnFollower(of leader: TestEngine) throws -> [[Value]] {
@@ -131,26 +131,23 @@ struct EnginePartTests {
         self.wait { self.spillFiles(engine) == 0 }
     }
 
-    @Test("a transaction for which the disk is too small fails before its first part", arguments: [false, true])
-    func tooLittleSpace(onOthers: Bool) throws {
+    @Test("a transaction for which the disk is too small fails before its first part")
+    func tooLittleSpace() throws {
         let engine = try self.engine()
         engine.engine.close()
-        let small = try TestEngine(after: engine, version: .parts) {
+        let small = try TestEngine(after: engine) {
             Self.useParts(&$0)
-            $0.freeSpace = { _ in onOthers ? nil : 150_000 }
+            $0.freeSpace = { _ in 150_000 }
         }
-        small.log.change { $0.spaceOfOthers = 290_000 }
         let count = small.log.now.entries.count
         let error = failure { try small.session().exec(Self.insert) }
-        #expect(
-            error?.message.contains(onOthers ? "the others lack" : "the leader has only") == true
-                && error?.outcome == .notCommitted)
+        #expect(error?.message.contains("the leader has only") == true && error?.outcome == .notCommitted)
         #expect(small.log.now.entries.count == count)
     }
 
     @Test("redo may begin inside of a batch that the file contains")
     func redoInsideOfBatch() throws {
-        let engine = try TestEngine(version: .parts, Self.useParts)
+        let engine = try TestEngine(Self.useParts)
         try engine.session().exec("CREATE TABLE t (a)")
         try engine.session().exec(Self.insert)
         engine.engine.close()
@@ -160,24 +157,9 @@ struct EnginePartTests {
             state.checkpoints[DatabaseKey("test")]?.done = LogIndex(UInt64(start))
             state.entries[..<start] = ArraySlice(repeating: [], count: start)
         }
-        let again = try TestEngine(after: engine, version: .parts, Self.useParts)
+        let again = try TestEngine(after: engine, Self.useParts)
         #expect(try again.session().query(Self.summary).rows == Self.after)
         #expect(again.engine.damage.isEmpty)
-    }
-
-    @Test("until the cluster accepts parts, a transaction must fit into one entry")
-    func olderCluster() throws {
-        let engine = try TestEngine(version: .oldest) {
-            Self.useParts(&$0)
-            $0.maximumEntrySize = 20 * 4096
-        }
-        let session = try engine.session()
-        try session.exec("CREATE TABLE t (a); INSERT INTO t VALUES (zeroblob(50000)); DELETE FROM t")
-        #expect(failure { try session.exec(Self.insert) }?.message.contains("raise the version of the cluster") == true)
-        #expect(!engine.log.now.entries.contains { Entry(index: .zero, term: .zero, data: $0).isPart })
-        #expect(try self.rowsOnFollower(of: engine) == Self.before)
-        engine.log.change { $0.version = .parts }
-        try session.exec(Self.insert)
     }
 
     @Test("only the default limit for temporary files grows with the database", arguments: [false, true])

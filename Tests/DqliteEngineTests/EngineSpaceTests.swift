@@ -25,10 +25,10 @@ struct EngineSpaceTests {
 
     /// Returns an engine that writes no checkpoints, on a disk with `free` bytes besides the cushion.
     private func engine(
-        free: Int, version: ClusterVersion = .newest, _ change: (inout EngineConfiguration) -> Void = { _ in }
+        free: Int, _ change: (inout EngineConfiguration) -> Void = { _ in }
     ) throws -> TestEngine {
         self.disk.free.store(free + (1 << 20), ordering: .relaxed)
-        return try TestEngine(version: version) { [disk] in
+        return try TestEngine { [disk] in
             ($0.freeSpace, $0.checkpointIdleLimit) = ({ disk.measure($0) }, .seconds(3600))
             change(&$0)
         }
@@ -73,7 +73,7 @@ struct EngineSpaceTests {
 
     @Test func largeTransactionsOfSeveralDatabasesShareTheFreeSpace() throws {
         // Each one needs about 100 KB in its file, and as much in the log.
-        let engine = try self.engine(free: 300_000, version: .parts) { ($0.partPages, $0.memoryPages) = (2, 2) }
+        let engine = try self.engine(free: 300_000) { ($0.partPages, $0.memoryPages) = (2, 2) }
         let sql = "CREATE TABLE t AS SELECT zeroblob(100000)"
         engine.log.change { $0.commitsImmediately = false }
         let first = try engine.session("one").startExec(sql)
@@ -110,7 +110,7 @@ struct EngineSpaceTests {
     }
 
     @Test func followersAreAskedForTheGrowthOnceAndForTheWholeBatchFirst() throws {
-        let engine = try TestEngine(version: .parts) { $0.partPages = 10 }
+        let engine = try TestEngine { $0.partPages = 10 }
         let session = try engine.session()
         // Page 1, the root of the table, and 24 overflow pages.
         try session.exec("CREATE TABLE t AS SELECT zeroblob(100000) AS a")

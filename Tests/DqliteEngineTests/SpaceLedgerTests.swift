@@ -25,7 +25,7 @@ import Testing
     private let ledger: SpaceLedger
 
     init() throws {
-        self.leader = try TestEngine(version: .parts) { ($0.partPages, $0.memoryPages) = (40, 80) }
+        self.leader = try TestEngine { ($0.partPages, $0.memoryPages) = (40, 80) }
         let disk = self.disk
         let node = SpaceLedger.Node(
             freeSpace: { disk.state.withLock { $0.free } }, now: { disk.state.withLock { $0.now } },

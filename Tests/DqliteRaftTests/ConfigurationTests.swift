@@ -47,10 +47,22 @@ import Testing
             Configuration.Server(id: NodeID(2), address: "b:1", role: .spare),
         ]
         let old = Configuration(servers: servers)
-        #expect(throws: RaftError.changeInProgress) { try old.applying(.raise(.newest, supportedBy: [NodeID(1)])) }
-        let raised = try old.applying(.raise(.newest, supportedBy: [NodeID(1), NodeID(2)]))
-        #expect(old.encoded()[0] == 2 && raised.encoded()[0] == 6)
-        #expect(try Configuration(decoding: raised.applying(.remove(NodeID(2))).encoded()).version == .newest)
+        let next = ClusterVersion(rawValue: 7)
+        #expect(throws: RaftError.changeInProgress) { try old.applying(.raise(next, supportedBy: [NodeID(1)])) }
+        let raised = try old.applying(.raise(next, supportedBy: [NodeID(1), NodeID(2)]))
+        #expect(old.encoded()[0] == 6 && raised.encoded()[0] == 7)
+        #expect(try raised.applying(.remove(NodeID(2))).version == next)
+    }
+
+    @Test(arguments: 2...6 as ClosedRange<UInt8>) func eachVersionStoresOnlyItsOwnFlags(version: UInt8) throws {
+        var configuration = Configuration.voters(1).withAutomaticRoles
+        configuration.version = ClusterVersion(rawValue: version)
+        configuration.servers[0].awaitsVote = true
+        configuration.servers[0].lastMove = Move(rawValue: 9)
+        let bytes = configuration.encoded()
+        #expect(bytes[0] == version && bytes.count == (version == 6 ? 64 : 56))
+        let server = try Configuration(decoding: bytes).servers[0]
+        #expect(server.awaitsVote && server.isAutomatic == (version > 2) && (server.lastMove != nil) == (version > 5))
     }
 
     @Test func errorsDescribeTheProblem() {
@@ -68,6 +80,7 @@ import Testing
         role[position] = 3
         #expect(throws: Configuration.DecodingError.unknownRole(3)) { try Configuration(decoding: role) }
         var flag = Configuration.voters(1).encoded()
+        flag[0] = 2
         flag[position + 9] = 2
         #expect(throws: Configuration.DecodingError.invalidFlag(2)) { try Configuration(decoding: flag) }
     }

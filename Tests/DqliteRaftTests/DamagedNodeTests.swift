@@ -82,13 +82,4 @@ import Testing
         cluster.run(ticks: 30)
         #expect(cluster.voterHistory(1) == [[1, 2, 3], [1, 2]])
     }
-
-    @Test func underOldLeaderOnlyStandbyIsReplaced() throws {
-        let cluster = try TestCluster.led(voters: 4)
-        try cluster[1].raft.proposeConfiguration(.assign(NodeID(4), .standBy), term: Term(2))
-        cluster.run(ticks: 2)
-        for id: UInt64 in 3...4 { cluster[id].raft.databasesDamaged() }
-        cluster.run(ticks: 30, withOldNodes: [1])
-        #expect(!cluster[3].raft.mayReplaceData && cluster[4].raft.mayReplaceData)
-    }
 }

@@ -8,7 +8,7 @@ import Testing
     private static func cluster() -> TestCluster {
         let cluster = TestCluster()
         var configuration = Configuration.voters(6)
-        (configuration.servers[5].role, configuration.version) = (.standBy, .newest)
+        configuration.servers[5].role = .standBy
         for server in configuration.servers {
             cluster.add(server.id, TestStorage(configuration.withAutomaticRoles, directory: server.directory))
         }
@@ -40,12 +40,5 @@ import Testing
         #expect(throws: RaftError.unknownServer(NodeID(id))) {
             try assigned.applying(.replace(NodeID(5), with: NodeID(6)))
         }
-    }
-
-    /// Programs of version 2 reject the flag.
-    @Test func version2StoresNoAutomaticRoles() throws {
-        let old = Configuration.voters(3)
-        #expect(try old.applying(.place(NodeID(1), .voter, isAutomatic: true)).encoded() == old.encoded())
-        #expect(old.withAutomaticRoles == old)
     }
 }

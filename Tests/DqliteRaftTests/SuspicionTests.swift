@@ -83,7 +83,7 @@ import Testing
         #expect(cluster[3].raft.role == .leader)
     }
 
-    /// Older leaders ask for no promise, and their leases last for 90% of the election timeout.
+    /// The lease of such a leader lasts for 90% of the election timeout.
     @Test func leaderThatAsksForNothingKeepsItsLongLease() {
         let cluster = self.cluster { $0.shortensPromises = false }
         self.refuse([2, 3], in: cluster)

@@ -10,7 +10,7 @@ import Testing
     private static func cluster(voters: Int = 3) throws -> TestCluster {
         let cluster = TestCluster()
         var configuration = Configuration.voters(voters + 1)
-        (configuration.servers[voters].role, configuration.version) = (.standBy, .newest)
+        configuration.servers[voters].role = .standBy
         for server in configuration.servers {
             cluster.add(server.id, TestStorage(configuration.withAutomaticRoles, directory: server.directory))
         }

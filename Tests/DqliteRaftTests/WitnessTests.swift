@@ -31,19 +31,6 @@ extension TestCluster {
     func voterHistory(_ id: UInt64) -> [[UInt64]] {
         self[id].storage.configurations(through: LogIndex(1000)).map { $0.configuration.voters.map(\.rawValue) }
     }
-
-    /// Delivers all messages as if some nodes were too old to send and read reports.
-    func run(ticks: Int, withOldNodes old: Set<UInt64>) {
-        for _ in 0..<ticks {
-            for id in self.nodes.keys.sorted() { self.tick(id.rawValue) }
-            while let first = self.network.first {
-                if old.contains(first.from.rawValue) || old.contains(first.to.rawValue) {
-                    self.network[0].message.report = DataReport()
-                }
-                self.deliverFirst()
-            }
-        }
-    }
 }
 
 /// Directories that were restored from an old copy, and the nodes that have seen them in a later state.
@@ -124,17 +111,6 @@ extension TestCluster {
         let request = RequestVote(term: Term(9), candidate: NodeID(2), lastLogIndex: LogIndex(3), lastLogTerm: Term(8))
         cluster.step(.requestVote(request), from: 2, to: 3)
         #expect(cluster[3].storage.hardState.vote != NodeID(2))
-    }
-
-    @Test func restoredNodeVotesAgainUnderOldLeader() throws {
-        let cluster = try Self.cluster(restoring: 2)
-        cluster.run(ticks: 30)
-        #expect(cluster[2].raft.isRestored)
-        cluster.restart(1)
-        cluster[3].raft.sightings = []
-        cluster.run(ticks: 100, withOldNodes: [1])
-        #expect(cluster.leaders == [1])
-        #expect(!cluster[2].raft.isRestored)
     }
 
     /// The leader loses an entry that was committed without it, and another one that was not committed.

@@ -37,7 +37,7 @@ import Testing
         // Simulations without one of these events would miss the defects that depend on it.
         for event in [
             "checkpoints", "elections", "kills", "leadership transfers", "membership changes", "pauses",
-            "power failures",
+            "power failures", "raised versions",
             "reads on any node", "reads by lease", "reads by read index", "snapshots installed", "transactions",
         ] + (usesEngine ? ["parts"] : []) {
             #expect(counts[event, default: 0] > 0 || seeds.count < 6, "no \(event)")

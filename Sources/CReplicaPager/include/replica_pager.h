@@ -359,9 +359,6 @@ void rp_overlay_doom(rp_database *database);
 /// these errors, the overlay is unchanged. Returns RP_NOT_LEADER if there is no overlay.
 int rp_overlay_rebuild(rp_database *database);
 
-/// Replaces `rp_options.maximum_transaction_pages`.
-void rp_set_transaction_limit(rp_database *database, uint32_t pages);
-
 /// Returns the number of pages in the uncut batch. If this number exceeds the caller's limit, the lane must not run
 /// more transactions until the next cut.
 uint32_t rp_uncut_pages(rp_database *database);

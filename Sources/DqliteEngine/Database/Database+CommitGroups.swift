@@ -19,7 +19,6 @@ extension Database {
     func maintainOverlay() -> Bool {
         self.lane.assertIsRunning()
         let configuration = self.parts.configuration
-        self.pager.limitTransactions(toPages: self.parts.transactionLimit / 4096)
         while let cut = self.nextCut(), self.propose(cut) {}
         let (generation, hasOverlay, wantsRebuild, isBusy, holdsWriters, due, isAbandoned) = self.state.withLock {
             (

@@ -30,8 +30,7 @@ extension Database {
 
     func firstPart(of group: CommitGroup) -> HeldPart {
         let size = self.parts.configuration.partPages
-        let isSplit = group.pageCount > size && self.parts.usesParts
-        return HeldPart(group: group, part: Part(count: isSplit ? (group.pageCount + size - 1) / size : 1))
+        return HeldPart(group: group, part: Part(count: max(1, (group.pageCount + size - 1) / size)))
     }
 
     /// Records that a part of this node's own group is committed, but not the last one. This node may have lost its

@@ -54,11 +54,6 @@ extension Database {
                 throw .noSpace(error.text(for: "the transaction"))
             }
         }
-        // Nodes of older releases do not report their space with each response, so ask them. Assume that they need as
-        // much as this node has promised to its own files, plus a spill file for this group.
-        if isLarge, let shortage = self.parts.replicator.shortageOnOthers(of: self.parts.space.promised + size) {
-            throw .noSpace(shortage)
-        }
     }
 
     /// Returns the space that a follower needs for a part of a group.
@@ -79,10 +74,10 @@ extension Database {
         #if PlantedDefects
             if configuration.defects.contains(.reservesOnlyWhenApplied) {
                 // Only the growth of this group alone is compared with the reports.
-                return SpaceDemand(total: part.isFirst ? growth : 0, isLarge: spilled > 0)
+                return SpaceDemand(total: part.isFirst ? growth : 0)
             }
         #endif
-        return SpaceDemand(entry: spill + (part.isLast ? growth : 0), total: total, isLarge: spilled > 0)
+        return SpaceDemand(entry: spill + (part.isLast ? growth : 0), total: total)
     }
 
     /// Records that the log has accepted a part of a group.

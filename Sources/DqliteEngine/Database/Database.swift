@@ -36,14 +36,8 @@ struct EngineParts: Sendable {
     let writeSessions = Monitor(WriteSessions())
     let events: @Sendable (EngineEvent) -> Void
 
-    /// Whether the cluster accepts commit groups in parts.
-    var usesParts: Bool { self.replicator.clusterVersion >= .parts }
-
-    /// The current limit for the pages of a transaction, in bytes.
-    var transactionLimit: Int {
-        let limit = self.usesParts ? EngineConfiguration.largestTransaction : self.configuration.maximumEntrySize
-        return min(self.configuration.maximumTransactionSize, limit)
-    }
+    /// The limit for the pages of a transaction, in bytes.
+    var transactionLimit: Int { min(self.configuration.maximumTransactionSize, EngineConfiguration.largestTransaction) }
 }
 
 /// A replicated database: its pages, its write lock, and the responses that wait for a commit.

@@ -105,7 +105,6 @@ final class Pager: @unchecked Sendable {
     func beginOverlay(term: UInt64) -> ResultCode { ResultCode(rp_overlay_begin(self.handle, term)) }
     /// Whether there is an overlay. The pager discards an overlay that runs out of memory.
     var hasOverlay: Bool { rp_has_overlay(self.handle) }
-    func limitTransactions(toPages pages: Int) { rp_set_transaction_limit(self.handle, UInt32(clamping: pages)) }
     func doomOverlay() { rp_overlay_doom(self.handle) }
     func rebuildOverlay() -> ResultCode { ResultCode(rp_overlay_rebuild(self.handle)) }
     var uncutPages: Int { Int(rp_uncut_pages(self.handle)) }

@@ -36,7 +36,6 @@ final class ConnectionDefinitions {
     /// The generation of the connection's overlay, or `nil` for the committed view.
     private let overlay: UInt64?
     let nodeName: String
-    private let replicator: any Replicator
     /// The names that the connection lacks, or `nil` if it has not received any definitions yet.
     private(set) var removed: Set<DefinitionKey>?
     /// The names for which the connection has lost SQLite's own definitions.
@@ -62,7 +61,6 @@ final class ConnectionDefinitions {
         self.ledger = database.definitions
         self.overlay = view == .overlay ? database.generation : nil
         self.nodeName = configuration.nodeName
-        self.replicator = database.parts.replicator
         #if PlantedDefects
             self.defects = configuration.defects
         #endif
@@ -195,29 +193,11 @@ final class ConnectionDefinitions {
 
     // MARK: Changes of the schema
 
-    /// Returns `true` if the version of the cluster allows a record with this name. Replacing one of SQLite's own
-    /// definitions needs a later version, because older members cannot hide the original.
-    func canRecord(_ key: DefinitionKey) -> Bool {
-        let isNew = Definitions.ofSQLite[key] != nil && self.record.versions[key] == nil
-        return self.replicator.clusterVersion >= (isNew ? .replacedDefinitions : .definitions)
-    }
-
-    /// Throws an error unless ``canRecord(_:)`` accepts all these names.
-    func checkCanRecord(_ keys: some Sequence<DefinitionKey>) throws(EngineError) {
-        guard let key = keys.filter({ !self.canRecord($0) }).min() else { return }
-        var error = EngineError(
-            code: FailureCode.error,
-            message: "the schema cannot use \(key) yet; raise the version of the cluster first (docs/upgrading.md)")
-        error.awaitsDefinition = true
-        throw error
-    }
-
     /// Call this before a statement that changes the schema of the database.
     func willChangeSchema(with sql: String) throws(EngineError) {
         self.changesSchema = true
         guard !self.own.isEmpty, let overlay = self.overlay else { return }
         let keys = SchemaText(sql).definitions.intersection(self.own.record.versions.keys)
-        try self.checkCanRecord(keys)
         self.ledger.introduce(keys.subtracting(self.removed ?? keys), onOverlay: overlay)
     }
 
@@ -257,7 +237,7 @@ final class ConnectionDefinitions {
     func replaceRecord(with record: DefinitionRecord) {
         self.changesSchema = false
         guard let overlay = self.overlay else { return }
-        self.ledger.commit(self.replicator.clusterVersion >= .definitions ? record : self.record, onOverlay: overlay)
+        self.ledger.commit(record, onOverlay: overlay)
     }
 
     // MARK: Other versions
@@ -271,7 +251,7 @@ final class ConnectionDefinitions {
         }
         // REINDEX does not rebuild virtual tables.
         let isStored = key.kind == .module && recorded ?? DefinitionRecord.unknown != DefinitionRecord.unknown
-        return !isStored && self.own.marks[key] != true && self.canRecord(key)
+        return !isStored && self.own.marks[key] != true
     }
 
     /// Runs REINDEX, or `PRAGMA defer_reindex`. Both put the versions of this node into use.

@@ -67,6 +67,12 @@ extension DataDirectory {
         do {
             try SnapshotInstallation.finish(in: self, log: log)
             try self.finishFetches(recordedIn: log)
+            #if PlantedDefects
+                // This build decodes the invented version, but only nodes that imitate a later program may use it.
+                if try log.status.configurations.last?.decoded().version ?? .minimum > node.version {
+                    throw DqliteNodeError.newer(.engine, "the log was written by a newer version")
+                }
+            #endif
             if log.isPristine, let name = self.firstDatabase {
                 throw DqliteNodeError.damage(
                     .dataDirectory, "\(self.log) is missing or empty, but \(self.databases)/\(name) exists")

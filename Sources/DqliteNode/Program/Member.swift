@@ -91,8 +91,6 @@ final class Member: Sendable {
         delegate.servingChanged = { isLeading in state.change { $0.isApplierLeading = isLeading } }
         delegate.mayReplaceData = { state.change { $0.mayReplaceData = true } }
         delegate.noticed = { logger.log($0, of: state.current, transport) }
-        delegate.olderVoters = OlderVoters(
-            peers: peers, transport: transport, tasks: self.tasks, segmentSize: configuration.storage.logSegmentSize)
         let driver = RaftDriver(
             id: NodeID(node.id), settings: RaftCore.Settings(configuration), log: log, start: start,
             engines: data.engines, newest: surroundings.watchers.newest, transport: transport, delegate: delegate,

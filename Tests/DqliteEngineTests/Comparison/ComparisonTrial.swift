@@ -41,7 +41,7 @@ struct ComparisonTrial {
         let definitions = self.hasDefinitions ? try ComparedDefinitions.forEngine() : .none
         let start = RandomSQL.start + (self.hasDefinitions ? ComparedDefinitions.start : [])
         // Without threads and time, a seed always has the same result, even if the machine is busy.
-        let engine = try TestEngine(version: .newest) {
+        let engine = try TestEngine {
             $0.time = { MonotonicInstant(.zero) }
             $0.writeTimeout = .zero
             // Do not cache statements, because plain SQLite compiles them again for each run. A cached statement that

@@ -29,10 +29,7 @@ final class MemoryReplicator: Replicator {
         /// The demand of each proposal.
         var demands: [SpaceDemand] = []
         var footprint = LogFootprint()
-        var version = ClusterVersion.newest
         var hasOtherCopies = false
-        /// The number of bytes that the other nodes can store.
-        var spaceOfOthers = Int.max
         var reclaimSpace: @Sendable () -> Void = {}
         /// The requests for proof of leadership, which the test answers itself unless this is `nil`.
         var confirmations: [@Sendable (Bool) -> Void]?
@@ -79,17 +76,12 @@ final class MemoryReplicator: Replicator {
         engine.lead(in: term)
     }
 
-    var clusterVersion: ClusterVersion { self.state.withLock { $0.version } }
     var hasOtherCopies: Bool { self.state.withLock { $0.hasOtherCopies } }
 
     func removed(_ database: String) {}
     func endTerm(_ term: Term) {}
 
     func reclaimSpace() { self.now.reclaimSpace() }
-
-    func shortageOnOthers(of size: Int) -> String? {
-        size > self.now.spaceOfOthers ? "the others lack disk space" : nil
-    }
 
     func footprint(needing needed: LogIndex?) -> LogFootprint { self.state.withLock { $0.footprint } }
 

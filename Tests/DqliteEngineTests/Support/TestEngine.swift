@@ -16,7 +16,7 @@ final class TestEngine: Sendable {
     /// - Parameter earlier: A closed or abandoned engine, whose files and log this one takes over.
     init(
         after earlier: TestEngine? = nil, log: MemoryReplicator? = nil, leads: Bool = true,
-        version: ClusterVersion = .newest, hasOtherCopies: Bool = false,
+        hasOtherCopies: Bool = false,
         _ change: (inout EngineConfiguration) -> Void = { _ in }
     ) throws {
         self.directory =
@@ -24,7 +24,7 @@ final class TestEngine: Sendable {
             ?? FileManager.default.temporaryDirectory.appendingPathComponent("dqlite-engine-\(UUID().uuidString)").path
         self.ownsDirectory = earlier == nil
         self.log = earlier?.log ?? log ?? MemoryReplicator()
-        self.log.change { ($0.version, $0.hasOtherCopies) = (version, hasOtherCopies) }
+        self.log.change { $0.hasOtherCopies = hasOtherCopies }
         var configuration = EngineConfiguration(directory: self.directory)
         change(&configuration)
         self.engine = try Engine(
@@ -34,9 +34,9 @@ final class TestEngine: Sendable {
 
     /// Returns an engine that has run `sql`. Later writes are committed only when the test calls `log.commit()`.
     static func holdingCommits(
-        after sql: String, version: ClusterVersion = .newest, _ change: (inout EngineConfiguration) -> Void
+        after sql: String, _ change: (inout EngineConfiguration) -> Void
     ) throws -> TestEngine {
-        let engine = try TestEngine(version: version, change)
+        let engine = try TestEngine(change)
         try engine.session().exec(sql)
         engine.log.change { $0.commitsImmediately = false }
         // The thread that has committed the SQL would also commit new entries, until it finds none.

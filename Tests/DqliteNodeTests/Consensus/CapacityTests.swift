@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test func leaderCountsTheGrowthOfUncommittedEntriesOnce() {
-        let node = self.leader(others: [Self.second, Self.third]) { ($0.files, $0.reservesGrowth) = (250_000, true) }
+        let node = self.leader(others: [Self.second, Self.third]) { $0.files = 250_000 }
         let growth = SpaceDemand(entry: 100_000)
         node.received = node.core.raft.lastIndex
         #expect((0..<2).map { _ in self.rejection(of: 100, demand: growth, by: node) } == [nil, nil])
@@ -128,14 +128,38 @@ import Testing
         #expect(self.rejection(of: 100_000, by: node) == nil)
     }
 
-    @Test func olderVotersAndVeryLargeDisksAreNotTakenForFull() {
-        let old = self.leader(others: [Self.second, Self.third]) { $0.files = 2 << 20 }
-        #expect(self.rejection(of: 100, demand: SpaceDemand(entry: 1 << 20), by: old) != nil)
-        #expect(self.rejection(of: 100, demand: SpaceDemand(total: 1 << 30, isLarge: true), by: old) == nil)
-        let large = self.leader(others: [Self.second, Self.third]) {
-            ($0.files, $0.reservesGrowth) = (Capacity.largestSize, true)
+    @Test func veryLargeDisksAreNotTakenForFull() {
+        let large = self.leader(others: [Self.second, Self.third]) { $0.files = Capacity.largestSize }
+        #expect(self.rejection(of: 100, demand: SpaceDemand(total: 40 << 30), by: large) == nil)
+    }
+
+    /// The raise is no command, so it can use the reserve of a log (rule 43).
+    @Test func versionRisesAlthoughTheOthersHaveNoSpaceForCommands() {
+        let node = CoreOfVoter(version: .oldest)
+        var full = Capacity()
+        (full.log, full.logIsFull, full.files) = (0, true, 0)
+        node.capacities = [Self.second: full, Self.third: full]
+        _ = node.run(seconds: 3)
+        #expect(node.core.raft.confirmedConfiguration?.version == .minimum)
+        #expect(self.rejection(of: 100, by: node) == .noSpace("no space left for the log on node-2 and node-3"))
+    }
+
+    @Test func raiseThatNoLogCanStoreWaitsForSpace() throws {
+        let node = CoreOfVoter(version: .oldest)
+        // All logs have space for the first entry of the term, and for nothing else.
+        node.received = LogIndex(2)
+        node.reserves = { [unowned node] entry, _ in
+            node.hasSpace = entry.kind == .barrier
+            return true
         }
-        #expect(self.rejection(of: 100, demand: SpaceDemand(total: 40 << 30, isLarge: true), by: large) == nil)
+        _ = node.run(seconds: 10)
+        let raft = node.core.raft
+        #expect(raft.role == .leader && raft.commitIndex == LogIndex(2) && node.storedIndex == LogIndex(2))
+        #expect(throws: ProposalRejection.queueFull) { try node.core.sizeToPrepare(for: [1], term: raft.term) }
+        (node.received, node.hasSpace, node.reserves) = (nil, true, { _, _ in true })
+        _ = node.run(seconds: 1)
+        #expect(node.core.raft.confirmedConfiguration?.version == .minimum && node.failures.isEmpty)
+        try node.propose()
     }
 
     /// Returns a follower that has no space for the last two of entries 2 to 4, unless they are overdue.

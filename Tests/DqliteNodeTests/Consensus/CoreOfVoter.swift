@@ -57,9 +57,9 @@ final class CoreOfVoter {
     /// The reasons for which the node had to stop.
     private(set) var failures: [String] = []
 
-    init() {
+    init(version: ClusterVersion = .minimum) {
         let servers = (1...3).map { Configuration.Server(id: NodeID($0), address: "node-\($0)", role: .voter) }
-        let configuration = Configuration(servers: servers)
+        let configuration = Configuration(servers: servers, version: version)
         var settings = RaftSettings()
         settings.tickInterval = .milliseconds(100)
         self.log = MemoryLog(

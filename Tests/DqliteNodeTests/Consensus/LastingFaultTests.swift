@@ -149,23 +149,6 @@ import Testing
         #expect(counts == [1, 0, 1, 0, 1])
     }
 
-    @Test func largeTransactionNeedsSpaceOnMajority() {
-        let reports = [("a", 100, 0), ("b", 100, 500)].map { (address: String, free: UInt64, log: UInt64) in
-            var report = NodeReport()
-            (report.address, report.diskSize, report.diskFree, report.logSize) = (
-                address, 1 << 30, free << 20, log << 20
-            )
-            return report
-        }
-        func shortage(_ size: Int, dispensable: Int) -> String? {
-            OlderVoters.shortage(of: size << 20, in: reports, dispensable: dispensable, segmentSize: 50 << 20)
-        }
-        // Each log can take another file of 50 MiB.
-        #expect(shortage(450, dispensable: 1) == nil)
-        #expect(shortage(450, dispensable: 0)?.hasSuffix("but a has only 50 MiB to spare") == true)
-        #expect(shortage(451, dispensable: 1)?.hasSuffix("and b has only 450 MiB to spare") == true)
-    }
-
     private final class Recording<Value: Sendable>: Sendable {
         let value: Mutex<Value>
 

@@ -5,12 +5,10 @@ import DqliteRaft
 protocol LoneReplicator: Replicator {}
 
 extension LoneReplicator {
-    var clusterVersion: ClusterVersion { .newest }
     var hasOtherCopies: Bool { false }
 
     func removed(_ database: String) {}
     func endTerm(_ term: Term) {}
     func footprint(needing needed: LogIndex?) -> LogFootprint { LogFootprint() }
     func reclaimSpace() {}
-    func shortageOnOthers(of size: Int) -> String? { nil }
 }

@@ -294,34 +294,6 @@ import Testing
         }
     }
 
-    @Test func clusterOfVersion3RecordsNothingAndTrustsNoIndex() async throws {
-        try await withTemporaryDirectoryAsync { folder in
-            #expect(try PlainDefinitions(path: folder + "/app.db").run(SampleDefinitions.schema).failure == "")
-            try await DqliteTestCluster.with(nodes: 1) { configuration in
-                configuration.newestVersion = ClusterVersion(rawValue: 3)
-                SampleDefinitions.configure(&configuration, 1)
-            } _: { cluster in
-                try await cluster.withClient { client in
-                    #expect(try await client.texts("SELECT fold('Ä')") == ["ä"])
-                    #expect(try await client.failure(of: SampleDefinitions.schema).contains("raise the version"))
-                    try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
-                    #expect(try await client.failure(of: "REINDEX").contains("raise the version"))
-                    try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }
-                }
-                try await cluster.restart(1, version: 1) {
-                    ($0.newestVersion, $0.consensus.upgradeDelay) = (.newest, .zero)
-                }
-                while try await cluster.status().version != 6 { try await Task.sleep(for: .milliseconds(20)) }
-                try await cluster.withClient { client in
-                    try await client.execute("CREATE TABLE other (a)")
-                    try await self.expectRefusal(client) { "not checked with version 1 of \($0)" }
-                    try await client.execute("REINDEX")
-                    try await self.expectIntact(client)
-                }
-            }
-        }
-    }
-
     /// A node that lost the record would refuse the statements, and one with a wrong record would name another version.
     @Test func resultsEqualPlainSQLiteAfterRestartSnapshotAndRepair() async throws {
         try await RepairCluster.with { cluster in

@@ -136,15 +136,6 @@ import Testing
         }
     }
 
-    /// A node of an older release would use SQLite's function.
-    @Test func clusterOfVersion4KeepsTheNamesOfSQLite() async throws {
-        try await self.withNode(version: 1) {
-            $0.newestVersion = ClusterVersion(rawValue: 4)
-        } _: { cluster throws in
-            #expect(try await self.failure(cluster, Self.schema("lower(a)")).contains("raise the version"))
-        }
-    }
-
     /// Like a name of a newer version, `soundex` is only in some libraries, such as Debian's.
     @Test(arguments: ["soundex(a)", "soundex(a, 1)"], [1, nil])
     func backupOfCommandLineIsImportedWithoutTheFunction(_ call: String, _ later: Int?) async throws {

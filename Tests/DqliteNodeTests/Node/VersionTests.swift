@@ -66,7 +66,7 @@ private final class MixedCluster {
     /// Runs `dqlite upgrade` with a leader that runs the newer program.
     func upgrade() async throws -> (output: String, status: Int32) {
         try await self.wait { self.nodes.values.contains { $0.node.status?.isServing == true } }
-        let newer = self.nodes.values.map(\.node).filter { $0.configuration.newestVersion == .newest }
+        let newer = self.nodes.values.map(\.node).filter { $0.configuration.newestVersion > .newest }
         while !newer.contains(where: { $0.status?.isServing == true }) {
             let leader = self.nodes.values.first { $0.node.status?.isServing == true }
             try? await leader?.node.transferLeadership(to: newer[0].status?.id)
@@ -86,40 +86,62 @@ struct VersionTests {
         try await withNode { #expect($0.node.status?.version == 6) }
     }
 
-    @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
-        try await MixedCluster.with([.newest, .oldest, .newest]) { cluster in
-            #expect(cluster.versions == [2])
-            let older = try await cluster.upgrade()
-            #expect(older.status == 1 && older.output.contains("at \(cluster.addresses[1]) supports only version 2"))
-            // The member has greeted as a newer node, but may now be stopped for a rollback.
-            try await cluster.start(1, as: .newest)
-            try await cluster.wait { cluster.nodes[1]?.node.status?.leader != nil }
-            try await cluster.stop(1)
-            let silent = try await cluster.upgrade()
-            #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
-            #expect(cluster.versions == [2])
-            try await cluster.start(1, as: .newest)
-            for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 6.\n", 0)) }
-            try await cluster.wait { cluster.versions == [6] }
-
-            try await cluster.start(1, as: .oldest, wiped: true)
-            try await cluster.wait { cluster.hasLogged("the other node supports only 2; upgrade that node") }
-            #expect(cluster.nodes[1]?.node.status?.durableIndex == 0)
+    @Test(arguments: [0, 2, 5, 6] as [UInt64], [nil, 2] as [UInt8?])
+    func nodeGreetsNoPeerBelowMinimumVersion(supported: UInt64, stored: UInt8?) throws {
+        let cluster = ClusterID(created: 5, number: 6)
+        let greeter = Greeter(
+            .init(id: 1, address: "a", directory: DirectoryID(rawValue: 1)), logger: RecordedCluster.logger)
+        if let stored { greeter.update(Configuration(cluster: cluster, version: ClusterVersion(rawValue: stored))) }
+        var hello = PeerHello()
+        (hello.serverID, hello.directoryID, hello.expectedID) = (2, 2, 1)
+        (hello.cluster, hello.newestVersion, hello.clusterVersion) = (cluster, supported, 2)
+        for side in [Greeting.Side.accepting, .connecting] {
+            var refusal: String?
+            do { try greeter.admit(hello, side) } catch { refusal = "\(error)" }
+            let expected =
+                "the cluster needs version 6, but the other node supports only \(max(2, supported)); upgrade that node"
+            #expect(refusal == (supported < 6 ? expected : nil))
         }
+        #expect((greeter.cluster == nil) == (stored == nil && supported < 6))
     }
 
-    @Test(arguments: sampled([2, 3, 4] as [UInt8])) func versionRisesAfterDelay(from first: UInt8) async throws {
-        try await MixedCluster.with(Array(repeating: ClusterVersion(rawValue: first), count: 3)) { cluster in
-            cluster.delay = .milliseconds(400)
-            for index in 0..<3 {
-                #expect(cluster.versions == [.init(first)] && !cluster.hasLogged("All members support"))
-                try await cluster.start(index, as: .newest)
-                try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
+    #if PlantedDefects
+        @Test func versionRisesOnCommandOnceAllMembersSupportIt() async throws {
+            try await MixedCluster.with([.invented, .newest, .invented]) { cluster in
+                #expect(cluster.versions == [6])
+                let older = try await cluster.upgrade()
+                #expect(older.status == 1)
+                #expect(older.output.contains("at \(cluster.addresses[1]) supports only version 6"))
+                // The member has greeted as a newer node, but may now be stopped for a rollback.
+                try await cluster.start(1, as: .invented)
+                try await cluster.wait { cluster.nodes[1]?.node.status?.leader != nil }
+                try await cluster.stop(1)
+                let silent = try await cluster.upgrade()
+                #expect(silent.status == 1 && silent.output.contains("at \(cluster.addresses[1]) does not respond"))
+                #expect(cluster.versions == [6])
+                try await cluster.start(1, as: .invented)
+                for _ in 0..<2 { #expect(try await cluster.upgrade() == ("The cluster has version 7.\n", 0)) }
+                try await cluster.wait { cluster.versions == [7] }
+
+                try await cluster.start(1, as: .newest, wiped: true)
+                try await cluster.wait { cluster.hasLogged("the other node supports only 6; upgrade that node") }
+                #expect(cluster.nodes[1]?.node.status?.durableIndex == 0)
             }
-            try await cluster.wait { cluster.versions == [6] }
-            #expect(cluster.hasLogged("The cluster has a newer version"))
         }
-    }
+
+        @Test func versionRisesAfterDelay() async throws {
+            try await MixedCluster.with([.newest, .newest, .newest]) { cluster in
+                cluster.delay = .milliseconds(400)
+                for index in 0..<3 {
+                    #expect(cluster.versions == [6] && !cluster.hasLogged("All members support"))
+                    try await cluster.start(index, as: .invented)
+                    try await cluster.wait { cluster.nodes[index]?.node.status?.leader != nil }
+                }
+                try await cluster.wait { cluster.versions == [7] }
+                #expect(cluster.hasLogged("The cluster has a newer version"))
+            }
+        }
+    #endif
 
     @Test func configurationMatchesSchema() {
         var servers = [0, 1, 2, 3].map { Configuration.Server(id: NodeID($0 + 1), address: "\($0):1", role: .voter) }
@@ -182,7 +204,7 @@ struct VersionTests {
                 files = []
                 let log = try Log(directory: path + "/log")
                 defer { log.close() }
-                try log.save(StoredConfiguration(index: LogIndex(1), data: [7, 0, 0, 0, 0, 0, 0, 0]))
+                try log.save(StoredConfiguration(index: LogIndex(1), data: [8, 0, 0, 0, 0, 0, 0, 0]))
             } else if name == "installing/record" {
                 try FileManager.default.createDirectory(
                     atPath: path + "/installing", withIntermediateDirectories: false)

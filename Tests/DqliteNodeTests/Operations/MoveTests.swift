@@ -14,18 +14,12 @@ import Testing
     private let cluster = LostDataTests()
 
     /// Runs a cluster of the first three nodes, and stops the third. The other two nodes get copies of its directory.
-    private func withCopies(version: UInt8 = 6, _ body: ([Node]) async throws -> Void) async throws {
+    private func withCopies(_ body: ([Node]) async throws -> Void) async throws {
         try await self.cluster.withMembers(5, running: 0) { index, addresses in
             .members([addresses[0], addresses[1], addresses[max(2, index)]])
         } _: { nodes in
             let first = Array(nodes[..<3])
-            for node in first {
-                try await node.restart {
-                    $0.storage.logSegmentSize = 1 << 20
-                    $0.newestVersion = ClusterVersion(rawValue: version)
-                    if version < 6 { $0.consensus.upgradeDelay = .seconds(1) }
-                }
-            }
+            for node in first { try await node.restart { $0.storage.logSegmentSize = 1 << 20 } }
             try await self.cluster.withClient(first) { try await $0.execute("CREATE TABLE t AS SELECT 1 AS n") }
             try await self.cluster.waitForVoters(first)
             await nodes[2].stop()
@@ -265,7 +259,7 @@ import Testing
         ]
         var moves = Moves()
         moves.add(random: 7)
-        let moved = try Configuration(servers: servers, version: .moves).applying(.move(id, address: "b", old, moves))
+        let moved = try Configuration(servers: servers).applying(.move(id, address: "b", old, moves))
         #expect(moved[id]?.hasLeft(old, with: Moves()) == true)
         #expect(try moved.applying(.move(id, address: "a", old, Moves())) == moved)
         #expect(try moved.applying(.move(id, address: "c", new, Moves()))[id]?.address == "c")
@@ -299,23 +293,6 @@ import Testing
         }
     }
 
-    @Test(.fullSizeOnly) func moveBeforeTheUpgradeIsRecordedAfterIt() async throws {
-        try await self.withCopies(version: 5) { nodes in
-            let members = [nodes[0], nodes[1], nodes[3]]
-            try await nodes[3].restart { $0.consensus.upgradeDelay = .seconds(1) }
-            try await self.waitForSeats(members)
-            for node in nodes[..<2] { try await node.restart { $0.newestVersion = .newest } }
-            try await BackupSite.wait {
-                let servers = nodes[0].node.member.withLock { $0 }?.driver.view.configuration.servers
-                return servers?.contains { $0.lastMove != nil } == true
-            }
-            try await self.cluster.waitForVoters(members)
-            await nodes[3].stop()
-            try await nodes[2].restart { $0.newestVersion = .newest }
-            await self.expectRetirement(of: nodes[2], for: nodes[3])
-        }
-    }
-
     @Test func directoryIsNotBlamedForAMoveThatItHasForgotten() {
         var server = Configuration.Server(id: NodeID(1), address: "a", role: .voter, directory: .init(rawValue: 9))
         var moves = Moves()
@@ -330,7 +307,7 @@ import Testing
 
     @Test func movesFollowThePaddingOfAConfiguration() throws {
         let servers = [1, 2].map { (id: UInt64) in Configuration.Server(id: NodeID(id), address: "a", role: .voter) }
-        var configuration = Configuration(servers: servers, version: .moves)
+        var configuration = Configuration(servers: servers)
         var expected = configuration.encoded() + [7, 0, 0, 0, 1, 0, 0, 0]
         // The header has 25 bytes, and each server has 20, of which the last one is the flags.
         expected[64] = 4

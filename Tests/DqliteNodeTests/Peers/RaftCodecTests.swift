@@ -96,7 +96,7 @@ import Testing
         #expect(RaftCodec.frames(of: .appendEntriesResult(result), allocator: allocator) == [frames[1]])
     }
 
-    @Test("a report follows the three words that older nodes read")
+    @Test("a report follows the round, the promise, and the checksum")
     func reports() throws {
         var message = Message.requestVoteResult(RequestVoteResult(term: Term(2), granted: false))
         message.report.isDamaged = true
@@ -115,12 +115,12 @@ import Testing
         #expect(mark.report == message.report)
     }
 
-    @Test("a follower's capacity is in bits of the flags that older nodes ignore")
+    @Test("a follower's capacity is in the flags, with the bit by which 0.9.0 reads its size")
     func capacity() throws {
         var message = Message.appendEntriesResult(AppendEntriesResult(term: Term(2), lastLogIndex: .zero))
         (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
         (message.report.capacity.log, message.report.capacity.files) = (3000, .max)
-        (message.report.capacity.reservesGrowth, message.report.urges) = (true, true)
+        message.report.urges = true
         message.report.capacity.isReceiving = true
         let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
         #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_01f0)

@@ -128,7 +128,7 @@ struct RecordedCluster {
         for node in nodes {
             _ = try await node.waitUntilReady()
             if self.roles[node.configuration.id ?? 0] == .spare { continue }
-            try await Self.wait { node.status?.appliedIndex ?? 0 >= applied }
+            try await Self.wait { node.status?.appliedIndex ?? 0 >= applied && node.status?.version == 6 }
             let file = "\(self.path)/dump-\(UUID().uuidString)"
             try Data(try await node.dump(database: "test").readableBytesView).write(to: URL(filePath: file))
             #expect(try PlainSQLite.rows(in: file, Self.query) == expected)

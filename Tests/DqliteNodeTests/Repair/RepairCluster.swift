@@ -24,12 +24,7 @@ struct RepairCluster {
     let addresses: [String]
     private let root: String
 
-    /// The last version that replaces a whole node because of one database, and the newest one.
-    static let versions = [ClusterVersion(rawValue: 3), .newest]
-
-    static func with(
-        version: ClusterVersion = .newest, _ body: (RepairCluster) async throws -> Void
-    ) async throws {
+    static func with(_ body: (RepairCluster) async throws -> Void) async throws {
         let log = RecordedLog()
         let root = Mutex("")
         try await DqliteTestCluster.with(logger: Logger(label: "test") { _ in log }) { configuration in
@@ -38,7 +33,6 @@ struct RepairCluster {
             configuration.storage.maximumLogSize = 128 << 20
             // Tests keep a transaction open during a repair, which takes long under the thread sanitizer.
             configuration.storage.transactionIdleLimit = .seconds(600)
-            configuration.newestVersion = version
             root.withLock { $0 = (configuration.dataDirectory as NSString).deletingLastPathComponent }
         } _: { nodes in
             func withClient(_ name: String, _ body: (DqliteClient) async throws -> Void) async throws {

@@ -57,9 +57,8 @@ import Testing
         SELECT count(*) FROM t WHERE v = 'paid'
         """
 
-    @Test(arguments: sampled(RepairCluster.versions))
-    func stoppedNodeGetsFreshCopy(version: ClusterVersion) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test func stoppedNodeGetsFreshCopy() async throws {
+        try await RepairCluster.with { cluster in
             try await cluster.stop(3)
             let older = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))
             // Reading a file is harmless.
@@ -79,7 +78,7 @@ import Testing
                 try await cluster.waitForRepair()
                 try await cluster.waitUntilHealthy()
                 #expect(cluster.logged("A file is damaged").first?.contains(name) == true, "\(change)")
-                let replacesNode = version < .databaseRepairs || !name.hasPrefix("databases/")
+                let replacesNode = !name.hasPrefix("databases/")
                 #expect(cluster.logged("Moved this node's data").isEmpty != replacesNode, "\(change)")
                 #expect(!FileManager.default.fileExists(atPath: cluster.directory(id) + "/damaged"))
             }
@@ -93,15 +92,12 @@ import Testing
         }
     }
 
-    @Test(.realSockets, arguments: RepairCluster.versions)
-    func leaderHandsOverWithoutFailingTheWrite(version: ClusterVersion) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test(.realSockets) func leaderHandsOverWithoutFailingTheWrite() async throws {
+        try await RepairCluster.with { cluster in
             // After a restart, the node has none of the pages in memory.
             try await cluster.stop(3)
             try await cluster.nodes.start(3)
             try await cluster.waitUntilHealthy()
-            let node = try #require(cluster.nodes.node(3))
-            var changes = try node.leadershipChanges().makeAsyncIterator()
             try await cluster.makeLeader(3)
             try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test")
             try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
@@ -109,18 +105,27 @@ import Testing
                 "SELECT substr(v, 1, 13) FROM t WHERE id = 1500", as: String.self)
             #expect(value == "1500 owes 100")
             try await cluster.waitForRepair()
-            // A quick repair of one database leaves the member and the leadership as they are.
-            guard version < .databaseRepairs else { return }
-            // The stream outlives the repair.
+        }
+    }
+
+    /// The repair replaces the node's member.
+    @Test func streamOfLeadershipChangesOutlivesReplacementOfData() async throws {
+        try await RepairCluster.with { cluster in
+            try await cluster.makeLeader(3)
+            var changes = try #require(cluster.nodes.node(3)).leadershipChanges().makeAsyncIterator()
+            try FileManager.default.removeItem(atPath: cluster.directory(3) + "/identity")
+            _ = try await ClusterVerification(members: [cluster.addresses[2]])
+            try await cluster.waitForRepair()
+            try await cluster.waitUntilHealthy()
+            #expect(!cluster.logged("Moved this node's data").isEmpty)
             _ = await changes.next()
             try await cluster.makeLeader(3)
             #expect(await changes.next() != nil)
         }
     }
 
-    @Test(arguments: RepairCluster.versions)
-    func verificationFindsDamageThatNothingReads(version: ClusterVersion) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test func verificationFindsDamageThatNothingReads() async throws {
+        try await RepairCluster.with { cluster in
             let file = cluster.directory(2) + "/databases/test"
             try await cluster.stop(2)
             try await cluster.nodes.start(2)
@@ -136,10 +141,8 @@ import Testing
         }
     }
 
-    /// Without node 2, a cluster of version 3 cannot repair node 3.
-    @Test(arguments: RepairCluster.versions)
-    func liveQueryLeavesDamagedFollower(version: ClusterVersion) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test func liveQueryLeavesDamagedFollower() async throws {
+        try await RepairCluster.with { cluster in
             try await cluster.stop(3)
             try await cluster.nodes.start(3)
             try await cluster.makeLeader(1)
@@ -162,9 +165,9 @@ import Testing
         }
     }
 
-    @Test(arguments: zip(RepairCluster.versions + [.newest], [false, false, true]))
-    func copyThatDiffersAtTheUpgradeIsKept(version: ClusterVersion, startsLate: Bool) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test(arguments: [false, true])
+    func copyThatDiffersAtTheUpgradeIsKept(startsLate: Bool) async throws {
+        try await RepairCluster.with { cluster in
             try await cluster.stop(1, 2, 3)
             // If another node leads, its write can replace the page of row 1500 before any comparison.
             for row in [1200, 1500] {
@@ -213,9 +216,8 @@ import Testing
         }
     }
 
-    @Test(arguments: RepairCluster.versions)
-    func nothingIsDiscardedWithoutHealthyCopy(version: ClusterVersion) async throws {
-        try await RepairCluster.with(version: version) { cluster in
+    @Test func nothingIsDiscardedWithoutHealthyCopy() async throws {
+        try await RepairCluster.with { cluster in
             try await cluster.stop(1, 2, 3)
             for id: UInt64 in 1...3 {
                 try FileManager.default.removeItem(atPath: cluster.directory(id) + "/databases/other")

@@ -67,9 +67,8 @@ import Testing
         #expect(!sending.channel.isActive)
     }
 
-    /// A node of 0.4.0 responds with only the size.
-    @Test("a lost database is sent only to a receiver that has accepted the loss", arguments: [false, true])
-    func lossNeedsConsent(isOld: Bool) throws {
+    @Test("a lost database is sent only after the receiver has accepted the loss")
+    func lossNeedsConsent() throws {
         let blank = ByteBuffer(bytes: [0])
         let source = FakeSource([.file(name: "a", size: 1, oldestUsableCopy: LogIndex(7)), .bytes(blank)])
         let sending = try Sending(source)
@@ -77,11 +76,12 @@ import Testing
         try sending.accept()
         guard case .file(let file) = try sending.next() else { throw SnapshotError(.malformed, "no file") }
         #expect(file.oldestUsableCopy == 7)
+        #expect(try sending.next() == nil)
         var response = ByteBuffer()
-        for word: UInt64 in isOld ? [70, 8, 0] : [70, 16, 0, 1] { response.writeInteger(word, endianness: .little) }
+        for word: UInt64 in [70, 16, 0, 1] { response.writeInteger(word, endianness: .little) }
         try sending.channel.writeInbound(response)
-        #expect((try sending.next() == .chunk(offset: 0, blank)) == !isOld)
-        #expect(sending.outcomes.failures == (isOld ? [.rejected] : []))
+        #expect(try sending.next() == .chunk(offset: 0, blank))
+        #expect(sending.outcomes.failures == [])
     }
 
     @Test("the duration of the last chunk determines the pause before the next one")

@@ -118,7 +118,7 @@ public struct DqliteNodeConfiguration: Sendable {
 
     /// How the node finds members by their names.
     var discovery = DiscoverySettings()
-    /// The newest version that the node supports. Tests lower it to imitate an older program.
+    /// The newest version that the node supports. Tests raise it to imitate a later program.
     package var newestVersion = ClusterVersion.newest
     /// A limit for the log below the range of the setting, with which simulated nodes soon need snapshots.
     package var smallLogSize: Int?
@@ -277,13 +277,12 @@ public struct DqliteNodeConfiguration: Sendable {
         }
         /// The maximum size of the pages that a transaction changes, in bytes: from 64 KiB to 16 GiB, which is the
         /// default. A larger transaction fails with SQLITE_FULL (13).
-        ///
-        /// Until a cluster has version 3, the default is 64 MiB, and the maximum is 1 GiB.
         public var maximumTransactionSize: Int {
             get { self.chosen.maximumTransactionSize ?? EngineConfiguration.defaults.maximumTransactionSize }
             set { self.chosen.maximumTransactionSize = newValue }
         }
-        /// The limit for a transaction that has to fit into one entry of the log, in bytes.
+        /// The limit for the pages that wait for a commit group, in bytes. Before version 3 of a cluster, one entry
+        /// of the log could be that large, and a log may still have such entries.
         var maximumEntrySize: Int {
             self.chosen.maximumTransactionSize.map { max(0, min($0, 1 << 30)) }
                 ?? self.memory.share(8, usual: EngineConfiguration.defaults.maximumEntrySize)

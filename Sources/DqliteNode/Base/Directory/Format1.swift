@@ -57,7 +57,7 @@ enum Format1 {
             servers.append(Configuration.Server(id: id, address: address, role: role, directory: directory))
             rest = rest[(end + 2)...]
         }
-        return Configuration(cluster: cluster, servers: servers)
+        return Configuration(cluster: cluster, servers: servers, version: .oldest)
     }
 
     private static func number(_ littleEndian: ArraySlice<UInt8>) -> UInt64 {

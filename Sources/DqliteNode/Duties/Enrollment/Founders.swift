@@ -108,7 +108,7 @@ struct Founders: Sendable {
                             id: NodeID(node.serverID), address: founder.address, role: founder.role,
                             directory: DirectoryID(rawValue: node.directoryID))
                     }
-                }, version: nodes.values.map(\.supported).min() ?? .oldest))
+                }, version: max(.minimum, nodes.values.map(\.supported).min() ?? .minimum)))
     }
 }
 

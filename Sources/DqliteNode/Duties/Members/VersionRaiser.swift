@@ -4,7 +4,8 @@ import DqliteRaft
 import Logging
 import NIOCore
 
-/// Keeps a cluster within the formats that all of its members support (rule 43).
+/// Keeps a cluster within the formats that all of its members support (rule 43). It decides only about versions above
+/// the minimum, to which Raft raises a cluster by itself.
 struct VersionRaiser: Sendable {
     let member: Membership
     /// How long all members must support a version before the cluster raises it by itself.
@@ -17,7 +18,7 @@ struct VersionRaiser: Sendable {
         var versions: [NodeID: ClusterVersion]
 
         /// The newest version that all members which have responded support.
-        var common: ClusterVersion { self.versions.values.min() ?? .oldest }
+        var common: ClusterVersion { self.versions.values.min() ?? .minimum }
 
         var isComplete: Bool { self.versions.count == self.configuration.servers.count }
 

@@ -56,10 +56,8 @@ final class FileScan: Sendable {
             }
             // A single node continues, because only its memory may still have all the data. So does one that can still
             // store entries, because the others may need its vote (rule 46).
-            let (isAlone, awaitsRepair) = (
-                !self.member.driver.hasOtherVoters, self.member.driver.view.configuration.version >= .databaseRepairs
-            )
-            let stops = { @Sendable (isOld: Bool) in !isAlone && !(isOld && awaitsRepair) }
+            let isAlone: Bool = !self.member.driver.hasOtherVoters
+            let stops = { @Sendable (isOld: Bool) in !isAlone && !isOld }
             while try await !blocking({ try self.data.log.scan(maximumSize: Self.scanStep, stops: stops) }) {
                 try await Task.sleep(for: pause)
             }

@@ -23,15 +23,9 @@ final class Repairer: Sendable {
     private var data: LocalData { self.transfers.data }
     private var repairs: DatabaseRepairs { self.transfers.repairs }
 
-    /// Reports a damaged database, and begins its repair, or that of the whole node if the cluster is too old.
+    /// Reports a damaged database, and begins its repair.
     func found(_ problem: String, in key: DatabaseKey) {
         let damage = Damage(problem: problem, isDifference: self.repairs.majority(for: key) != nil)
-        // A cluster of an older version can only replace all data of a node. A database that a Raft snapshot has
-        // reported as lost is repaired alone anyway, because that snapshot can begin before the entry that has raised
-        // the version.
-        guard self.member.driver.repairsSingleDatabases || self.data.log.status.checkpoints[key]?.isLost == true else {
-            return self.member.found(damage)
-        }
         self.member.logger.log(damage, in: key)
         guard self.repairs.begin(key) else { return }
         self.member.state.change { $0.hasDamagedDatabases = true }

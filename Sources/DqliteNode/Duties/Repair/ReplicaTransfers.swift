@@ -19,7 +19,7 @@ struct ReplicaTransfers: Sendable {
         if self.member.state.current.isDisputed || self.member.driver.awaitsComparison.load(ordering: .relaxed) {
             throw SnapshotError(.cancelled, "this node's data differs from another copy, or was not compared yet")
         }
-        let logStart = self.member.driver.repairsSingleDatabases ? self.data.log.firstIndex.previous : nil
+        let logStart: LogIndex = self.data.log.firstIndex.previous
         let copy = try engine.beginRaftSnapshot(reportingLossesWith: logStart, keepEntries: keepEntries)
         return (copy.start, EngineSnapshotSource(copy))
     }

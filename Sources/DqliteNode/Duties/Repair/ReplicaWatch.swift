@@ -45,7 +45,7 @@ struct ReplicaWatch: Sendable {
         var differences: [ReplicaComparison.Difference] = []
         /// Whether all members have taken part.
         var isComplete = false
-        /// Whether most voters have the same copies as this node, or are too old to ever tell.
+        /// Whether most voters have the same copies as this node.
         var isAccepted = false
     }
 
@@ -111,9 +111,7 @@ struct ReplicaWatch: Sendable {
         let isShared =
             Quorum.isMajority(reports.count { voters.contains($0.serverID) }, of: voters.count)
             && differences.allSatisfy { $0.majority?.contains(own.serverID) == true }
-        return Round(
-            differences: differences, isComplete: reports.count > others.count,
-            isAccepted: isShared || 2 * responses.values.count { $0 == CopyReport() } >= voters.count)
+        return Round(differences: differences, isComplete: reports.count > others.count, isAccepted: isShared)
     }
 
     private func handle(_ difference: ReplicaComparison.Difference, logs: Bool) {

@@ -49,8 +49,8 @@ struct Reporter: Sendable {
         }
     }
 
-    /// Adds the differences between the cluster and this node's list of members. They are warnings too, so that the
-    /// commands of older releases show them.
+    /// Adds the differences between the cluster and this node's list of members. They are warnings too, because the
+    /// commands show those.
     private func compareWithList(_ report: inout NodeReport) {
         guard let founders else { return }
         let missing = founders.missingMembers(of: self.member)

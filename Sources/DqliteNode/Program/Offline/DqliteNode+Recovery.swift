@@ -140,9 +140,8 @@ extension Log {
         guard status.lastIndex > .zero, let old = try self.start.configurations.last?.configuration else {
             throw DqliteNodeError.hasNoCluster
         }
-        // The directories of other servers are unknown, so the first leader binds the voters to them. Nodes of
-        // version 2 cannot do that.
-        var new = Configuration(version: members.count == 1 ? old.version : .newest)
+        var new = Configuration(version: max(old.version, .minimum))
+        // The directories of other servers are unknown, so the first leader binds the voters to them.
         for member in members {
             new.servers.append(
                 Configuration.Server(

@@ -6,7 +6,7 @@ import DqliteRaft
 /// It counts ticks, so a pause of the leader's own process does not count against a follower.
 struct FollowerStalls {
     /// How recent the last answered heartbeat must be. A follower that is down is silent, and not stalled. On a slow
-    /// link, heartbeats wait behind entries, which is all that a follower of 0.8.0 reveals about a long message.
+    /// link, heartbeats wait behind entries.
     private static let recent = Duration.seconds(3)
 
     private var stalls: [NodeID: (match: LogIndex, duration: Duration)] = [:]

@@ -52,7 +52,6 @@ extension RaftCore {
         self.raft.capacity.log = isBlocked ? 0 : log.room
         self.raft.capacity.logIsFull = isBlocked || log.failure != nil
         self.raft.capacity.files = offered
-        self.raft.capacity.reservesGrowth = true
         self.shortages.files = files
         if let failure = log.failure {
             // A follower rejects nothing, because the leader sends only entries that fit.

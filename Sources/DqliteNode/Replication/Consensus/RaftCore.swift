@@ -587,7 +587,7 @@ package struct RaftCore: Sendable {
                 Proposal(index: index, start: now, size: command.count, completion: completion))
         } catch {
             switch error {
-            case .queueFull, .transferring: throw .queueFull
+            case .queueFull, .transferring, .noCommitInTerm: throw .queueFull
             case .notLeader, .staleTerm: throw .notLeader
             default: throw .failed("\(error)")
             }

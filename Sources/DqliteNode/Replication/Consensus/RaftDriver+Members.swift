@@ -11,9 +11,6 @@ extension RaftDriver {
         self.storedConfiguration.servers.filter { $0.id != self.id && $0.role != .spare }.map(\.id)
     }
 
-    /// Whether the version of the cluster allows the repair of single databases, and snapshots without some.
-    var repairsSingleDatabases: Bool { self.storedConfiguration.version >= .databaseRepairs }
-
     /// Whether another node could become the leader.
     var hasOtherVoters: Bool {
         // The driver has no view until it has started.
@@ -21,7 +18,5 @@ extension RaftDriver {
         return (voters.isEmpty ? self.storedConfiguration.voters : voters).contains { $0 != self.id }
     }
 
-    package var hasOtherCopies: Bool {
-        self.hasOtherVoters || (self.repairsSingleDatabases && !self.otherCopies.isEmpty)
-    }
+    package var hasOtherCopies: Bool { self.hasOtherVoters || !self.otherCopies.isEmpty }
 }

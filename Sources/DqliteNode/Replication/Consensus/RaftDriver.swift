@@ -29,7 +29,6 @@ package final class RaftDriver: Replicator {
         /// Called once after ``RaftCore/Event/damaged``, when the cluster no longer needs this node's log and vote.
         package var mayReplaceData: @Sendable () -> Void = {}
         package var noticed: @Sendable (RaftCore.Notice) -> Void = { _ in }
-        var olderVoters: OlderVoters?
         /// Called under the driver's lock, before the driver performs the work.
         package var willPerform: (@Sendable (RaftCore.Work, Raft) -> Void)?
     }
@@ -436,15 +435,9 @@ package final class RaftDriver: Replicator {
         self.append(.release(index))
     }
 
-    package var clusterVersion: ClusterVersion { self.published.withLock { $0.configuration.version } }
-
     package func endTerm(_ term: Term) { self.append(.endTerm(term)) }
 
     package func reclaimSpace() { self.append(.diskIsFull) }
-
-    package func shortageOnOthers(of size: Int) -> String? {
-        self.delegate.olderVoters?.shortage(of: size, self.inspect { $0.raft.capacities }, in: self.view.configuration)
-    }
 
     package func removed(_ database: String) { self.log.deletedDatabase(database) }
 

@@ -304,9 +304,9 @@ package final class Greeter: Sendable {
     }
 
     /// Throws if one of the nodes does not support the version of the cluster in which both are, or that one of them
-    /// is joining.
+    /// is joining. A lower version counts as the minimum, because the next leader raises it without asking.
     private func checkVersions(with other: PeerHello) throws(PeerError) {
-        let (cluster, required) = self.state.withLock { ($0.cluster, $0.newest.version) }
+        let (cluster, required) = self.state.withLock { ($0.cluster, max($0.newest.version, .minimum)) }
         guard cluster == nil || other.cluster == nil || cluster == other.cluster else { return }
         if other.supported < required { throw .olderNode(supported: other.supported, required: required) }
         if self.node.version < other.required {

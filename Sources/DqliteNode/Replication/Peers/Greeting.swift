@@ -209,7 +209,7 @@ enum PeerError: Error, Equatable, CustomStringConvertible {
             "its certificate is not marked as a node's; add OU=\(TLSCertificate.nodeUnit) to the subject, or set the "
                 + "same secret on all nodes (--secret-file or DQLITE_SECRET)"
         case .olderNode(let supported, let required):
-            "the cluster has version \(required), but the other node supports only \(supported); upgrade that node"
+            "the cluster needs version \(required), but the other node supports only \(supported); upgrade that node"
         case .newerCluster(let supported, let required):
             "the cluster has version \(required), but this node supports only \(supported); upgrade this node"
         case .newerEntry(let index):

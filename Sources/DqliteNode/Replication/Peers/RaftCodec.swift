@@ -278,6 +278,7 @@ extension RoundMark {
     private static let allowsRepair: UInt64 = 8
     private static let cannotApply: UInt64 = 16
     private static let logIsFull: UInt64 = 32
+    /// Every report of a capacity has this flag. Without it, a leader of 0.9.0 would misread the size of the files.
     private static let reservesGrowth: UInt64 = 64
     private static let urges: UInt64 = 128
     private static let isReceiving: UInt64 = 256
@@ -295,7 +296,6 @@ extension RoundMark {
             var capacity = Capacity()
             capacity.cannotApply = self.flags & Self.cannotApply != 0
             capacity.logIsFull = self.flags & Self.logIsFull != 0
-            capacity.reservesGrowth = self.flags & Self.reservesGrowth != 0
             capacity.isReceiving = self.flags & Self.isReceiving != 0
             capacity.log = size(at: Self.shifts.log)
             capacity.files = size(at: Self.shifts.files)
@@ -305,7 +305,7 @@ extension RoundMark {
             func bits(_ size: Int?) -> UInt64 { size.map { min(UInt64(clamping: $0 >> 10) + 1, Self.sizeMask) } ?? 0 }
             if newValue.cannotApply { self.flags |= Self.cannotApply }
             if newValue.logIsFull { self.flags |= Self.logIsFull }
-            if newValue.reservesGrowth { self.flags |= Self.reservesGrowth }
+            if newValue != Capacity() { self.flags |= Self.reservesGrowth }
             if newValue.isReceiving { self.flags |= Self.isReceiving }
             self.flags |= bits(newValue.log) << Self.shifts.log | bits(newValue.files) << Self.shifts.files
         }
@@ -336,7 +336,7 @@ extension RoundMark {
         }
         set {
             self.flags = (newValue.isDamaged ? Self.damaged : 0) | (newValue.isRestored ? Self.restored : 0)
-            if newValue.repair != .unsupported { self.flags |= Self.readsFlags }
+            if newValue.repair != .undecided { self.flags |= Self.readsFlags }
             if newValue.repair == .proceed { self.flags |= Self.allowsRepair }
             if newValue.urges { self.flags |= Self.urges }
             self.capacity = newValue.capacity

@@ -30,8 +30,6 @@ struct SnapshotSenderMachine {
     private var chunkSize: Int
     /// The offset in the current file.
     private var offset: UInt64 = 0
-    /// The lost database that the last message has announced.
-    private var announcedLoss: String?
     private(set) var bytesSent: UInt64 = 0
 
     init(settings: SnapshotSettings, lastIndex: LogIndex) {
@@ -49,7 +47,6 @@ struct SnapshotSenderMachine {
         case .failure(let error): return self.fail(error)
         case .success(.file(let name, let size, let oldestUsableCopy)):
             self.offset = 0
-            self.announcedLoss = oldestUsableCopy == nil ? nil : name
             self.state = .sent(chunkAt: nil)
             var file = SnapshotFile(size: UInt64(size), name: name)
             file.oldestUsableCopy = oldestUsableCopy?.rawValue ?? 0
@@ -87,12 +84,6 @@ struct SnapshotSenderMachine {
                 return self.fail(
                     SnapshotError(
                         .malformed, "the receiver reports \(progress.size) bytes, but \(self.bytesSent) were sent"))
-            }
-            if let name = self.announcedLoss.take(), !progress.acceptsLoss {
-                let text =
-                    "the database \"\(name)\" is damaged, and the receiver is too old to check whether it has the last "
-                    + "good copy; upgrade the receiver, or delete or replace the database"
-                return self.fail(SnapshotError(.rejected, text))
             }
             guard let chunkAt else { return self.readNext() }
             let pause = self.settings.pause(Duration(now - chunkAt))

@@ -71,12 +71,9 @@ package struct Caller: Sendable {
             response.features.append(.turns)
             if !self.node.storage.limitsBatchesSooner { response.features.append(.transparentBatches) }
         }
-        let configuration = self.node.cluster.view.configuration
-        guard configuration.version >= .receipts, let number = self.node.storage.beginWriteSession() else {
-            return response
-        }
+        guard let number = self.node.storage.beginWriteSession() else { return response }
         response.exactlyOnceSession = number
-        response.clusterNumber = configuration.cluster?.number ?? 0
+        response.clusterNumber = self.node.cluster.view.configuration.cluster?.number ?? 0
         return response
     }
 

@@ -31,6 +31,8 @@ struct Checks {
     private var committed: [(entry: Entry, term: Term)] = []
     /// Whether the newest committed configuration promises two copies of each entry.
     private var promisesTwoCopies = false
+    /// The version of the newest committed configuration.
+    private var version: ClusterVersion?
     var copies = DurableCopies()
     /// The model database at the start, and after each committed entry.
     private var states: [State]
@@ -129,6 +131,12 @@ struct Checks {
         if entry.kind == .configuration {
             self.count("membership changes")
             self.promisesTwoCopies = (try? Configuration(decoding: entry.data))?.promisesTwoCopies ?? false
+            let version = ClusterVersion(rawValue: entry.data[0])
+            if version > self.version ?? version { self.count("raised versions") }
+            if version < self.version ?? version { self.report("entry \(entry.index) lowers the version") }
+            self.version = version
+        } else if entry.kind == .command, self.version ?? .oldest < .minimum {
+            self.report("entry \(entry.index) is a command, but the version is not raised yet")
         }
         if let isReadable = self.files?.apply(entry) {
             if !isReadable { self.report("entry \(entry.index) cannot be decoded") }

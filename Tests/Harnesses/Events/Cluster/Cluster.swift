@@ -63,7 +63,7 @@ final class Cluster: @unchecked Sendable {
             index: LogIndex(1), term: Term(1), kind: .configuration,
             data: Configuration(
                 cluster: ClusterID(created: 1, number: 1), servers: servers,
-                version: plan.partPages == nil ? .oldest : .newest
+                version: Self.firstVersion(seed: seed)
             ).encoded())
         self.checks.begin(with: first)
         for host in voters { Self.bootstrap(host, first, plan.log) }
@@ -72,6 +72,11 @@ final class Cluster: @unchecked Sendable {
         for client in self.clients { client.think() }
         self.tenants = Tenant.names.prefix(plan.usesEngine ? plan.tenants : 0).map { Tenant($0, in: self) }
         self.scheduleFaults()
+    }
+
+    /// Returns the stored version with which a cluster starts. In four of nine seeds, its leaders have to raise it.
+    private static func firstVersion(seed: UInt64) -> ClusterVersion {
+        min(ClusterVersion(rawValue: ClusterVersion.oldest.rawValue + UInt8(seed % 9)), .newest)
     }
 
     /// Writes the first entry of the cluster to the log of a machine.

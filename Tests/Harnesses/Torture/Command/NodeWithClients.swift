@@ -46,8 +46,8 @@ struct NodeWithClients: AsyncParsableCommand {
         /// The databases of the workloads that run.
         var databases: [String]
         var logSize: Int
-        /// The newest version of a cluster that the node supports, unless it is that of this program.
-        var version: UInt8?
+        /// Whether the node imitates a later program, which supports the invented version.
+        var isUpgraded: Bool
         /// The version of the ``TenantDefinitions``.
         var release: Int
     }
@@ -180,7 +180,9 @@ struct NodeWithClients: AsyncParsableCommand {
             configuration.node.collations = [
                 DqliteCollation("backward", version: definitions.version, compare: definitions.backward)
             ]
-            if let version = simulation.version { configuration.node.newestVersion = .init(rawValue: version) }
+            #if PlantedDefects
+                if simulation.isUpgraded { configuration.node.newestVersion = .invented }
+            #endif
             return configuration
         }
         var configuration = DqliteConfiguration(

@@ -24,7 +24,7 @@ struct ReadEvent: Codable, Sendable, CustomStringConvertible {
     var version = 0
     /// The copy's token after a successful call.
     var token: DqliteReadToken?
-    /// The causes that would explain a failed call. The journals of earlier releases have none.
+    /// The causes that would explain a failed call.
     var causes: Set<Cause>?
 
     var isLocalRead: Bool { if case .localRead = self.action { true } else { false } }

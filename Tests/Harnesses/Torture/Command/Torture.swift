@@ -54,7 +54,6 @@ struct Torture: AsyncParsableCommand {
             """,
         transform: { Programs(folder: URL(filePath: $0)) })
     var upgradeFrom: Programs?
-    @Option(help: "The version of the clusters that these programs create.") var releasedVersion = 0
 
     private static var kindNames: String { Self.names(Fault.Kind.real) }
 
@@ -89,9 +88,7 @@ struct Torture: AsyncParsableCommand {
     /// The command that repeats this run.
     private var command: String {
         if self.upgradeFrom != nil {
-            // Two releases can have the same format.
-            let release = ProcessInfo.processInfo.environment["VERSIONS"] ?? "\(self.releasedVersion)"
-            return "VERSIONS=\(release) scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
+            return "scripts/test-upgrade --seed \(self.seed) --clients \(self.clients)"
         }
         if self.plantDefect { return "scripts/torture --defect --seed \(self.seed)" }
         let names = Self.names(Fault.Kind.real.filter(self.faults.contains))
@@ -116,8 +113,7 @@ struct Torture: AsyncParsableCommand {
                 faults: isUpgrade ? [] : self.faults, ways: self.damage,
                 hasHostileClient: !self.withoutHostileClient && !isUpgrade,
                 isVerbose: self.verbose, logLevel: self.logLevel, plantsLostWrites: self.plantLostWrite,
-                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom,
-                releasedVersion: self.releasedVersion),
+                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom),
             directory: directory)
         if run.settings.hasEarlyResponses { setenv("DQLITE_EARLY_RESPONSES", "yes", 1) }
         let report: Report

@@ -22,12 +22,10 @@ struct TortureRun {
         var hasPlantedDefect: Bool
         /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
         var released: Programs?
-        /// The version of the cluster that they create.
-        var releasedVersion = 0
 
-        /// Version 2 has no local reads or observers, and nodes with the planted defect return wrong rows forever.
-        var checksReads: Bool { self.releasedVersion != 2 && !self.hasPlantedDefect }
-        /// Earlier releases give some wrong responses to generated SQL.
+        /// Nodes with the planted defect return wrong rows forever.
+        var checksReads: Bool { !self.hasPlantedDefect }
+        /// The release gives some wrong responses to generated SQL.
         var checksSQL: Bool { self.released == nil && !self.hasPlantedDefect }
         /// Whether the nodes have `--early-responses`, which applies to the dqlite encoding.
         var hasEarlyResponses: Bool { self.released == nil && self.seed % 2 == 1 }
@@ -150,7 +148,7 @@ struct TortureRun {
                     let client = self.commandLineClient(released, nodes)
                     group.addTask { await client.run() }
                     var scenario = UpgradeScenario(
-                        nodes: nodes, released: released, releasedVersion: settings.releasedVersion, admin: admin,
+                        nodes: nodes, released: released, admin: admin,
                         releasedClient: client, run: self.run)
                     try await scenario.perform(seed: settings.seed)
                     faults = scenario.faults

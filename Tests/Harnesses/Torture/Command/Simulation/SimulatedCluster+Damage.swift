@@ -30,8 +30,7 @@ extension SimulatedCluster {
         return nil
     }
 
-    /// The last good copy is outdated if it lacks writes that the full logs have removed. Before version 4, it is also
-    /// of no use if its node needs a snapshot from a damaged one.
+    /// The last good copy is outdated if it lacks writes that the full logs have removed.
     func noteLimitOfRepairs(in line: Substring) {
         if line.contains("removing the entries that a damaged database lacks") {
             let name = line.split(separator: "dqlite.database=").last!.prefix { $0 != " " }
@@ -39,13 +38,6 @@ extension SimulatedCluster {
             self.guardedDatabases.removeAll { $0 == name }
             self.mayNeedOperator = true
         }
-        if self.wasDamagedBeforeVersion4, line.contains("Cannot send a snapshot"), line.contains("is damaged") {
-            self.mayNeedOperator = true
-        }
-    }
-
-    var repairsSingleDatabases: Bool {
-        get async { (try? await self.administration.status().version) ?? 0 >= 4 }
     }
 
     /// Damage to the end of the log would need the operator's help (rule 47).
@@ -58,11 +50,10 @@ extension SimulatedCluster {
     /// Causes a fault if the cluster is whole, and returns whether it has happened.
     func riskData(_ fault: Fault, on number: Int, _ random: inout SeededRandom) async throws -> Bool {
         guard try await self.flaw() == nil, let status = try? await self.administration.status() else { return false }
-        self.wasDamagedBeforeVersion4 = status.version ?? 0 < 4
         for number in Self.numbers {
             self.machines[number]!.mayRaiseAlarm = false
             self.machines[number]!.lacksLogFile = false
-            self.machines[number]!.mayReplaceData = self.wasDamagedBeforeVersion4
+            self.machines[number]!.mayReplaceData = false
         }
         self.run.causes.end(.damage, at: self.run.clock.now)
         // A checkpoint may have overwritten a damaged page before anything read it.
@@ -86,7 +77,7 @@ extension SimulatedCluster {
             self.machines[number]!.mayReplaceData = true
             self.losses += 1
             return await self.fail(.read, on: [number], oneIn: count, for: lasting)
-        case _ where status.version ?? 0 >= 4 && random.chance(67):
+        case _ where random.chance(67):
             self.count(.damageOnAllNodes)
             // Each database keeps its good copy on another node.
             for name in self.lastingDatabases.shuffled(using: &random).prefix(3) {
@@ -101,6 +92,16 @@ extension SimulatedCluster {
             }
         }
         return true
+    }
+
+    /// Deletes the identities of all voters but one, so that they have to replace their data. Call this only after the
+    /// other faults have ended, because such a node cannot vote after a restart.
+    func damageIdentitiesOfMajority(_ random: inout SeededRandom) async {
+        guard let status = try? await self.administration.status() else { return }
+        self.count(.damageOnSeveralNodes)
+        for member in status.members.filter({ $0.role == .voter }).shuffled(using: &random).dropFirst() {
+            self.damage(Int(member.id), Damage(way: .deleted, file: .identity, seed: random.next()))
+        }
     }
 
     /// - Parameter database: The database to damage, or `nil` for any file.

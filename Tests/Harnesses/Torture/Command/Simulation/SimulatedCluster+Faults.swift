@@ -165,10 +165,10 @@ extension SimulatedCluster {
 
     /// Gives a node a fault that lasts while a closure runs.
     func withLastingFault(
-        on number: Int, turningOff: Bool, _ random: inout SeededRandom, _ body: () async throws -> Void
+        on number: Int, _ random: inout SeededRandom, _ body: () async throws -> Void
     ) async throws {
         // Only with large segments can a node store entries that it cannot apply.
-        let choice = turningOff ? 0 : random.below(self.plan.hasLargeSegments ? 20 : 8)
+        let choice = random.below(self.plan.hasLargeSegments ? 20 : 8)
         let fault = ["is off", "is paused", "is mute", "is deaf", "has a disk that hangs"].dropFirst(choice).first
         self.trace("node \(number) \(fault ?? "has a full disk") from now on")
         self.count(.lastingFault)
@@ -202,7 +202,7 @@ extension SimulatedCluster {
         await self.stop(Int(leader))
     }
 
-    /// Restarts the nodes with the newest version, one after another.
+    /// Restarts the nodes as programs that support the invented version, one after another.
     func upgrade() async {
         self.isUpgraded = true
         for number in Self.numbers where self.machines[number]!.process != nil {

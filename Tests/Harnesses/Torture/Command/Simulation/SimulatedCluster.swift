@@ -67,8 +67,7 @@ actor SimulatedCluster {
     var guardedDatabases: [String] = []
     /// The databases whose entries a full log has removed. Snapshots pass on their damage.
     var abandonedDatabases: Set<String> = []
-    var wasDamagedBeforeVersion4 = true
-    /// Whether processes start with the newest version.
+    /// Whether processes support the invented version, to which the cluster then rises.
     var isUpgraded = false
     /// The version of the ``TenantDefinitions`` with which processes start.
     var release = 1
@@ -176,9 +175,8 @@ actor SimulatedCluster {
                 ? ["MEMBERS=\(members)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings
         try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: file))
-        let version = self.isUpgraded ? nil : self.plan.firstVersion
         machine.starts += 1
-        machine.hasClients = version != nil || self.random.chance(75)
+        machine.hasClients = self.isUpgraded || self.random.chance(75)
         (machine.hadFullDisk, machine.isStopping, machine.lacksLogFile) = (machine.hasFullDisk, false, false)
         machine.failedCalls.last = nil
         machine.hasRun = ["damaged-moving", "damaged", "installing"].contains {
@@ -193,7 +191,7 @@ actor SimulatedCluster {
                 checksReads: self.plan.loads.contains(.reads),
                 simulation: .init(
                     file: file, pace: self.plan.pace, databases: self.plan.loads.map { "\($0).db" },
-                    logSize: self.plan.logSize, version: version, release: self.release))
+                    logSize: self.plan.logSize, isUpgraded: self.isUpgraded, release: self.release))
             let json = String(decoding: try JSONEncoder().encode(settings), as: UTF8.self)
             command = [Programs.current.torture, "node-with-clients", json]
         }

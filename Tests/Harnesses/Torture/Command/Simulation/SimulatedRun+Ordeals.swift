@@ -14,9 +14,7 @@ extension SimulatedRun {
     func surviveLastingFault(_ client: DqliteClient, _ random: inout SeededRandom) async throws {
         let nodes = await self.cluster.wanted.shuffled(using: &random)
         let (damages, transfers, seed) = (random.once(in: 2), random.once(in: 2), random.next())
-        // The replacement of a whole node takes its vote, which the cluster needs if another fault shows late.
-        let mustBeOff = await !self.cluster.repairsSingleDatabases && damages
-        try await self.cluster.withLastingFault(on: nodes[0], turningOff: mustBeOff, &random) {
+        try await self.cluster.withLastingFault(on: nodes[0], &random) {
             let size = 7 << 20
             _ = try? await client.database(named: "large.db").execute(Self.filling(size))
             await pause(.seconds(3))
@@ -37,7 +35,7 @@ extension SimulatedRun {
     /// All voters but one are damaged, and have to replace their data one after another (rule 46).
     func surviveDamagedMajority(_ random: inout SeededRandom) async throws {
         for _ in 0..<2 {
-            _ = try await self.cluster.inject(.spreadDamage, leader: nil, &random)
+            await self.cluster.damageIdentitiesOfMajority(&random)
             await self.requireRecovery()
         }
     }

@@ -21,7 +21,7 @@ import UntidyPrograms
 ///   loses its last state. A full backup location stays full, or all nodes stop without storing a write or saying so.
 /// - A process changes its data directory after it has given up the lock.
 /// - The cluster is not whole three minutes after the last fault. A run ends early instead, and says so, if a fault
-///   has damaged files beyond a limit of repairs: a full log, or a needed Raft snapshot before version 4.
+///   has damaged files whose repair needs entries that a full log has removed.
 struct SimulatedRun: Sendable {
     /// The database with which the run checks that writes are durable.
     static let marks = "marks.db"
@@ -140,7 +140,7 @@ struct SimulatedRun: Sendable {
             await self.requireRecovery()
             try await self.examinePrograms()
         }
-        if plan.ordeals.contains(.lostDatabase), await self.cluster.repairsSingleDatabases {
+        if plan.ordeals.contains(.lostDatabase) {
             try await self.surviveLossOfDatabase(client, &random)
             await self.requireRecovery()
             try await self.examinePrograms()
@@ -187,7 +187,7 @@ struct SimulatedRun: Sendable {
             for lane in plan.lanes {
                 group.addTask { [seed = random.next()] in try await self.cluster.inject(lane, seed: seed, until: end) }
             }
-            if plan.firstVersion != nil, !plan.ordeals.contains(.damagedMajority), random.once(in: 2) {
+            if plan.hasUpgrade {
                 await pause(random.duration(upTo: plan.duration))
                 await self.cluster.upgrade()
             }

@@ -40,7 +40,7 @@ struct SimulatedTenant {
     }
 
     /// Leaders without clients lack the definitions of the index, and refuse the changes.
-    private var hasIndex: Bool { self.cluster.plan.firstVersion ?? 4 >= 4 && self.name == "tenant-3.db" }
+    private var hasIndex: Bool { self.name == "tenant-3.db" }
 
     /// Such a tenant keeps its index for long, and checks it often.
     private var meetsReleases: Bool { self.hasIndex && self.cluster.plan.lanes.contains([.release]) }

@@ -54,8 +54,8 @@ struct SimulationPlan: Sendable {
     let longestFault: Duration
     /// The factor by which clients are slower than in a torture test.
     let pace: Int
-    /// The version that the first processes support, or `nil` for the newest.
-    let firstVersion: UInt8?
+    /// Whether the nodes are upgraded during the faults, so that the cluster raises its version.
+    let hasUpgrade: Bool
     /// The number of bytes that a tenant writes at most in one transaction.
     let tenantSize: Int
     /// The limit for the logs of the nodes in programs with clients.
@@ -96,12 +96,9 @@ struct SimulationPlan: Sendable {
 
         let lanes = random.some(of: Self.lanes, percent: isLong ? 60 : risksData ? 45 : 80)
         let hasData = isLong ? random.chance(60) : risksData
-        // Before version 4, several damaged nodes give up their votes at once, which chance alone would rarely reach.
-        let damagesOldNodes = ordeal == .damagedMajority
-        let laneOfData = damagesOldNodes ? [.spreadDamage] : Self.laneOfData
         // A new version matters only after a tenant has built its index, so some seeds bring many.
         let releases: [[Fault.Kind]] = position % 8 == 5 ? [[.release]] : []
-        self.lanes = (lanes + releases + (hasData ? [laneOfData] : [])).map { random.some(of: $0, percent: 75) }
+        self.lanes = (lanes + releases + (hasData ? [Self.laneOfData] : [])).map { random.some(of: $0, percent: 75) }
         let loads = random.some(
             of: Load.allCases, percent: isLong || duration != nil ? 100 : ordeal == nil || risksData ? 50 : 25)
         let needed: Load? =
@@ -112,9 +109,8 @@ struct SimulationPlan: Sendable {
         self.longestFault = .seconds(isLong ? 30 : random.pick([2, 4, 6]))
         self.pace = random.pick(isLong ? [60, 150, 400] : [150, 400, 1000])
 
-        let firstVersion: UInt8? = random.pick([nil, nil, nil, nil, 5, 4, 3, 2])
-        let needsNewest = ordeal == .lostDatabase || ordeal == .move || !releases.isEmpty
-        self.firstVersion = damagesOldNodes ? 3 : needsNewest ? nil : firstVersion
+        // Ordeals start the program `dqlite`, which does not support the invented version.
+        self.hasUpgrade = random.once(in: 3) && self.ordeals.isEmpty
         self.tenantSize = random.pick([
             100_000, isLong ? 6_000_000 : 100_000, 1_000_000, risksData ? 6_000_000 : 300_000,
         ])
