@@ -1,6 +1,6 @@
 internal import DqliteProtocol
 
-/// What a program that uses go-dqlite believes about the transaction of its session (rule 88).
+/// The state of a session's transaction, as a program that uses go-dqlite sees it (rule 88).
 ///
 /// After a failed `Tx.Commit`, `database/sql` returns the connection to its pool, and go-dqlite sends no ROLLBACK. The
 /// writes of the next user would succeed in the old transaction, and would never be committed. So the node *abandons*
