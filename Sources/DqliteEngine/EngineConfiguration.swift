@@ -144,7 +144,7 @@ package struct EngineConfiguration: Sendable {
     /// The name of this node in messages for clients.
     package var nodeName = "this node"
 
-    /// The limit for a transaction in a cluster without parts, and for the pages that wait for a group, in bytes.
+    /// The limit for the pages that wait for a group, in bytes.
     package var maximumEntrySize = 64 << 20
     /// The number of pages in a part. With its header, a part fits into a message of 1 MiB.
     package var partPages = 248

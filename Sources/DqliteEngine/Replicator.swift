@@ -61,8 +61,6 @@ package protocol Replicator: AnyObject, Sendable {
 
     // MARK: The cluster
 
-    var clusterVersion: ClusterVersion { get }
-
     /// Whether another node can take over if a file is damaged. The engine also asks this before Raft has started.
     var hasOtherCopies: Bool { get }
 
@@ -78,9 +76,6 @@ package protocol Replicator: AnyObject, Sendable {
 
     /// Lets the log remove the entries that it does not need, because the disk is full.
     func reclaimSpace()
-
-    /// Returns why no majority can store `size` more bytes, if that is the fault of older nodes. May block.
-    func shortageOnOthers(of size: Int) -> String?
 }
 
 /// Why a command was rejected.

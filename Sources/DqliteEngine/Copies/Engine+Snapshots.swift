@@ -9,20 +9,16 @@ extension Engine {
     /// checkpoints continue.
     ///
     /// - Parameters:
-    ///   - logStart: The index after which the log has all entries. With it, the snapshot reports damaged databases
-    ///     as lost, and says which copies could still repair them.
+    ///   - logStart: The index after which the log has all entries. The snapshot reports damaged databases as lost,
+    ///     and says which copies could still repair them.
     ///   - keepEntries: Receives the index at which the snapshot begins. It is called before this method returns, and
     ///     before any later entry can be released, because the receiver of the snapshot needs those entries. It must
     ///     not block or call the engine.
-    /// - Throws: An error if the engine is closed or has not recovered, or if a database is damaged and there is no
-    ///   `logStart`.
+    /// - Throws: An error if the engine is closed or has not recovered.
     package func beginRaftSnapshot(
-        reportingLossesWith logStart: LogIndex? = nil, keepEntries: (LogIndex) -> Void
+        reportingLossesWith logStart: LogIndex = .zero, keepEntries: (LogIndex) -> Void
     ) throws(EngineError) -> RaftSnapshot {
         let damage = self.damage
-        if logStart == nil, let problem = damage.values.min() {
-            throw EngineError(code: FailureCode.corrupt, message: problem)
-        }
         let (start, names, oldestUsable) = try self.state.withLock { state throws(EngineError) in
             try Self.checkOpen(state)
             let start = self.savedIndex(&state)
@@ -31,7 +27,7 @@ extension Engine {
             var oldestUsable: [DatabaseKey: LogIndex] = [:]
             for key in damage.keys {
                 let done = state.progress(of: key)?.done ?? .zero
-                oldestUsable[key] = max(LogIndex(1), min(done > .zero ? done : start, logStart ?? start))
+                oldestUsable[key] = max(LogIndex(1), min(done > .zero ? done : start, logStart))
             }
             // A receiver that refuses a loss does so before it has stored any large file.
             return (start, damage.keys.sorted() + state.keys.subtracting(damage.keys).sorted(), oldestUsable)

@@ -51,17 +51,16 @@ extension ConnectionDefinitions {
             return ("the database depends on \(version)\(key), which \(node) lacks" + advice, true)
         }
         guard self.removed?.contains(key) == true else { return self.hidden.contains(key) ? (changed, true) : nil }
-        let rebuild = (self.canRecord(key) ? "" : "raise the version of the cluster, and ") + "run REINDEX"
         guard let needed else {
             let problem =
                 recorded == nil && isOfSQLite
                 ? "the database depends on SQLite's own \(key.kind) \(key.name), but \(node) has version \(version)"
                 : "the database was not checked with version \(version) of \(key), which \(node) has"
-            return ("\(problem); \(rebuild) to use that version", true)
+            return ("\(problem); run REINDEX to use that version", true)
         }
         guard needed != version else { return (changed, true) }
         let advice =
-            "deploy version \(needed)" + (key.kind == .module ? "" : ", or \(rebuild) to use version \(version)")
+            "deploy version \(needed)" + (key.kind == .module ? "" : ", or run REINDEX to use version \(version)")
         return (
             "the database depends on version \(needed) of \(key), but \(node) has version \(version); \(advice)", true
         )

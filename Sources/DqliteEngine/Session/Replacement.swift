@@ -19,7 +19,6 @@ extension StatementRunner {
         guard case .file(let path, let replacesContent, let interruption, let record) = replacement else {
             return try connection.deleteContent(schemaVersion: self.database.parts.configuration.newSchemaVersion())
         }
-        try connection.definitions?.checkCanRecord(record.versions.keys.filter { Definitions.ofSQLite[$0] != nil })
         // Only an empty database has a single page.
         if !replacesContent, try self.pageCount(of: connection) > 1 { throw .exists(self.database.name) }
         let source = try PlainDatabase(path, options: "mode=ro&immutable=1", interruption: interruption)

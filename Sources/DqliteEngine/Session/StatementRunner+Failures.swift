@@ -43,12 +43,7 @@ extension StatementRunner {
         if UInt64(code.value) == FailureCode.busySnapshot { return Self.snapshotIsStale.message }
         if code.primary == SQLITE_FULL, self.connection?.takeLimitHit() ?? false {
             let limit = self.database.parts.transactionLimit
-            let advice =
-                switch limit {
-                case EngineConfiguration.largestTransaction: ""
-                case self.configuration.maximumTransactionSize: ", or raise --maximum-transaction-size"
-                default: ", or raise the version of the cluster (docs/upgrading.md)"
-                }
+            let advice = limit < EngineConfiguration.largestTransaction ? ", or raise --maximum-transaction-size" : ""
             return self.reportingLimit(
                 "database or disk is full: a transaction may change at most \(limit) bytes of pages; "
                     + "use several smaller transactions" + advice)
