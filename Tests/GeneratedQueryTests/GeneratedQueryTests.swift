@@ -19,8 +19,7 @@ import Testing
 
             @testable import GoldenQueries
 
-            enum GoldenCalls: GoldenCallList {
-                @available(*, deprecated)
+            enum GoldenCalls {
                 static var all: [GoldenCall] {
                     var calls: [GoldenCall] = []
             \(try GoldenCase.all().map { $0.calls() }.joined())        return calls
@@ -36,10 +35,9 @@ import Testing
     }
 
     @Test func functionsDoWhatTheirStatementsDo() async throws {
-        func all(_ list: (some GoldenCallList).Type) -> [GoldenCall] { list.all }
         try await DqliteTestCluster.with(nodes: 1) { cluster in
             _ = try await cluster.leader()
-            let calls = all(GoldenCalls.self)
+            let calls = GoldenCalls.all
             for golden in try GoldenCase.all() {
                 let own = calls.filter { $0.caseName == golden.name }
                 #expect(!own.isEmpty, "\(golden.name) has no calls")
@@ -63,12 +61,12 @@ import Testing
         let (command, sql) = try #require(golden.statement(call.function))
         var successes = 0
         for round in SampleArguments.rounds {
-            let arguments = SampleArguments(round: round, isDeprecated: call.isDeprecated)
+            let arguments = SampleArguments(round: round)
             var (found, failure): ([[DqliteValue]]?, (any Error)?)
             do { found = try await Self.rows(try await call.run(connection, arguments), command) } catch {
                 failure = error
             }
-            var expected = (try? plain.run(sql, arguments, isDeprecated: call.isDeprecated))
+            var expected = (try? plain.run(sql, arguments))
                 .flatMap { Self.expected($0, command) }
             // A list can have another plan than its values in the text, and so another order of rows.
             if sql.contains(/IN \((:|sqlc)/), !sql.contains("ORDER BY") {
@@ -113,7 +111,9 @@ import Testing
         func values(_ value: Any) -> [DqliteValue] {
             if let decimal = value as? Decimal { return [.real(Double(decimal.description)!)] }
             if let value = value as? any DqliteEncodable { return [DqliteValue(encoding: value)] }
-            return Mirror(reflecting: value).children.flatMap { values($0.value) }
+            let children = Mirror(reflecting: value).children
+            if children.isEmpty, let record = type(of: value) as? any OptionalRecord.Type { return record.nulls }
+            return children.flatMap { values($0.value) }
         }
         func rows(_ sequence: some AsyncSequence) async throws -> [[DqliteValue]] {
             var rows: [[DqliteValue]] = []
@@ -146,4 +146,13 @@ import Testing
             }
         }
     }
+}
+
+/// The struct of a table in an outer join, which is `nil` if all its columns are NULL.
+private protocol OptionalRecord {
+    static var nulls: [DqliteValue] { get }
+}
+
+extension Optional: OptionalRecord where Wrapped: DqliteRecord {
+    fileprivate static var nulls: [DqliteValue] { Wrapped.dqliteColumnNames.map { _ in .null } }
 }

@@ -7,22 +7,16 @@ import Foundation
 struct GoldenCall {
     var caseName: String
     var function: String
-    var isDeprecated: Bool
     var run: (DqliteConnection, SampleArguments) async throws -> Any
-}
-
-/// Calling ``all`` through this protocol causes no warning about the deprecated functions.
-protocol GoldenCallList {
-    static var all: [GoldenCall] { get }
 }
 
 extension [GoldenCall] {
     mutating func add<Result>(
-        _ caseName: String, _ function: String, isDeprecated: Bool,
+        _ caseName: String, _ function: String,
         _ run: @escaping (DqliteConnection, SampleArguments) async throws -> Result
     ) {
         self.append(
-            GoldenCall(caseName: caseName, function: function, isDeprecated: isDeprecated) { try await run($0, $1) })
+            GoldenCall(caseName: caseName, function: function) { try await run($0, $1) })
     }
 }
 
@@ -41,14 +35,9 @@ final class SampleArguments {
     /// The arguments of each row to insert, or `nil` if the function takes no rows.
     private(set) var rows: [[Argument]]?
     private let round: Int
-    private let isDeprecated: Bool
     private var count = 0
 
-    /// - Parameter isDeprecated: Whether the function repeats an earlier one, whose new keys are therefore taken.
-    init(round: Int, isDeprecated: Bool) {
-        self.round = round
-        self.isDeprecated = isDeprecated
-    }
+    init(round: Int) { self.round = round }
 
     private var isEmpty: Bool { self.round == 5 }
 
@@ -78,7 +67,7 @@ final class SampleArguments {
         self.count += 1
         return self.sample(
             Value.self,
-            self.round == 4 ? self.count + (self.isDeprecated ? 16 : 6) : (self.count + self.round - 1) % 6 + 1)
+            self.round == 4 ? self.count + 6 : (self.count + self.round - 1) % 6 + 1)
     }
 
     fileprivate func sample<Value>(_ type: Value.Type, _ number: Int) -> Value {
@@ -88,13 +77,11 @@ final class SampleArguments {
         if let cases = (type as? any CaseIterable.Type).map({ Self.cases($0) }) {
             return cases[number % cases.count] as! Value
         }
-        // A deprecated function takes a `DqliteValue` even for a column that must contain a date.
         let date = Date(timeIntervalSince1970: 1_703_980_800 + 86_400 * Double(number))
-        let untyped = self.isDeprecated ? DqliteValue(encoding: date) : .integer(Int64(number))
         let samples: [Any] = [
             number, Int32(number), Double(number) + 0.5, Float(number) + 0.5, "\(number)", [UInt8(number)],
-            number.isMultiple(of: 2), untyped, OwnAuthorID(rawValue: number),
-            Day(rawValue: "day \(number)"), date,
+            number.isMultiple(of: 2), DqliteValue.integer(Int64(number)), OwnAuthorID(rawValue: number),
+            Day(rawValue: "day \(number)"), date, DqliteDay(String(date.description.prefix(10)))!,
         ]
         return samples.first { Swift.type(of: $0) == type } as! Value
     }

@@ -44,7 +44,7 @@ struct GoldenCase {
     /// Returns Swift code that calls each function of the expected code with sample arguments.
     func calls() -> String {
         let code = Self.text("Golden/\(self.name)/query.swift") ?? ""
-        let function = /(@_disfavoredOverload\s+(?:@\w+\s+)?)?(?:public )?func (\w+)\(([^{]*?)options \w+: DqliteCall/
+        let function = /func (\w+)\(([^{]*?)options \w+: DqliteCall/
         func arguments(_ parameters: Substring) -> [String] {
             parameters.matches(of: /`?(\w+)`?: ([^\s,]+)/).map { match in
                 let isList = match.2.hasPrefix("[") && !match.2.hasPrefix("[UInt8]")
@@ -52,17 +52,17 @@ struct GoldenCase {
             }
         }
         return code.matches(of: function).map { match in
-            var list = arguments(match.3)
-            if let rows = match.3.firstMatch(of: /_ rows: \[\(?([^\]]*?)\)?\],/) {
+            var list = arguments(match.2)
+            if let rows = match.2.firstMatch(of: /_ rows: \[\(?([^\]]*?)\)?\],/) {
                 let row = rows.1.contains(":") ? arguments(rows.1) : ["arguments.value(\"\") as \(rows.1)"]
                 list =
                     ["arguments.rows { (\(row.joined(separator: ", "))) }"]
-                    + arguments(match.3[rows.range.upperBound...])
+                    + arguments(match.2[rows.range.upperBound...])
             }
-            let head = "calls.add(\"\(self.name)\", \"\(match.2)\", isDeprecated: \(match.1 != nil))"
+            let head = "calls.add(\"\(self.name)\", \"\(match.1)\")"
             return """
                         \(head) { database, arguments in
-                            try await database.\(match.2)(\(list.joined(separator: ", ")))
+                            try await database.\(match.1)(\(list.joined(separator: ", ")))
                         }
 
                 """

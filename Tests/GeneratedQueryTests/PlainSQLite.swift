@@ -38,15 +38,13 @@ final class PlainSQLite {
     }
 
     /// Runs a statement with the arguments of a call. A statement for many rows runs once for each row.
-    ///
-    /// - Parameter isDeprecated: Whether the arguments are in SQLite's order even for parameters such as `$2`.
-    func run(_ sql: String, _ call: SampleArguments, isDeprecated: Bool) throws -> Result {
+    func run(_ sql: String, _ call: SampleArguments) throws -> Result {
         var result = Result()
         self.changedRowID = 0
         try self.execute("BEGIN")
         do {
             for row in call.rows ?? [[]] {
-                result.rows += try self.rows(sql, row + call.arguments, isDeprecated: isDeprecated)
+                result.rows += try self.rows(sql, row + call.arguments)
                 result.changes += Int(sqlite3_changes(self.connection))
             }
         } catch {
@@ -58,9 +56,7 @@ final class PlainSQLite {
         return result
     }
 
-    func rows(
-        _ sql: String, _ arguments: [SampleArguments.Argument] = [], isDeprecated: Bool = false
-    ) throws -> [[DqliteValue]] {
+    func rows(_ sql: String, _ arguments: [SampleArguments.Argument] = []) throws -> [[DqliteValue]] {
         func key(_ name: some StringProtocol) -> String { name.lowercased().filter { $0.isLetter || $0.isNumber } }
         var unused = arguments
         func take(_ name: some StringProtocol) -> SampleArguments.Argument? {
@@ -80,7 +76,7 @@ final class PlainSQLite {
             if name.first?.isLetter == true, let argument = take(name) {
                 Self.bind(argument.values[0], statement, index)
             } else {
-                positional.append((isDeprecated ? index : Int32(name) ?? index, index))
+                positional.append((Int32(name) ?? index, index))
             }
         }
         precondition(positional.count == unused.count, "\(unused) do not fit the parameters of \(text)")

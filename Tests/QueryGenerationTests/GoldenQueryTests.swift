@@ -26,18 +26,28 @@ import Testing
         let configuration = try? String(contentsOf: folder.appending(path: "queries.conf"), encoding: .utf8)
         let result = QueryGeneration(
             migrations: migrations, queries: query,
-            configuration: configuration.map { SourceFile(path: "queries.conf", text: $0) })
+            configuration: SourceFile(path: "queries.conf", text: (configuration ?? "") + "\ndefaults: 5"))
 
         let messages = result.diagnostics.map { "\($0)\n" }.joined()
         try Self.expect(messages, in: folder.appending(path: "messages.txt"))
-        let code = result.files.first { $0.name == QueryGeneration.outputName("query") }
-        try Self.expect(code?.text ?? "", in: folder.appending(path: "query.swift"), compiledAs: name)
-        // All cases are compiled in one module, so the names of their migrations must differ.
-        let schema = result.files.first { $0.name == QueryGeneration.outputName("Migrations") }
-        let type = name.split(separator: "-").map(\.capitalized).joined() + "Migrations"
+        let code = result.files.first { $0.name == QueryGeneration.outputName("query") }?.text ?? ""
+        var schema = result.files.first { $0.name == QueryGeneration.outputName("Migrations") }?.text ?? ""
+        // All cases are compiled in one module, so the names of their migrations and of their tables' structs must differ.
+        let prefix = name.split(separator: "-").map(\.capitalized).joined()
+        let tables = schema.matches(of: /(?:struct|typealias) (\w+Record)\b/.wordBoundaryKind(.simple)).map(\.1)
+        func withUniqueNames(_ text: String) -> String {
+            text.replacing("enum Migrations ", with: "enum \(prefix)Migrations ")
+                .replacing(/\b(\w+Record)(?:Of)?\b/.wordBoundaryKind(.simple)) {
+                    (tables.contains($0.1) ? prefix : "") + $0.0
+                }
+        }
+        // The shared migrations would be the same in each case, so only the structs remain.
+        if !hasMigrations {
+            schema = tables.isEmpty ? "" : schema.replacing(/(?s)\n\/\/\/ The history.*?\n}\n/, with: "")
+        }
+        try Self.expect(withUniqueNames(code), in: folder.appending(path: "query.swift"), compiledAs: name)
         try Self.expect(
-            hasMigrations ? (schema?.text ?? "").replacing("enum Migrations ", with: "enum \(type) ") : "",
-            in: folder.appending(path: "migrations.swift"), compiledAs: name + "-migrations")
+            withUniqueNames(schema), in: folder.appending(path: "migrations.swift"), compiledAs: name + "-migrations")
     }
 
     private static func sources(in folder: URL) throws -> [SourceFile] {

@@ -5,614 +5,571 @@ import Foundation
 
 @testable import GoldenQueries
 
-enum GoldenCalls: GoldenCallList {
-    @available(*, deprecated)
+enum GoldenCalls {
     static var all: [GoldenCall] {
         var calls: [GoldenCall] = []
-        calls.add("aggregate-with-filter", "aggregateWithFilter", isDeprecated: false) { database, arguments in
+        calls.add("aggregate-with-filter", "aggregateWithFilter") { database, arguments in
             try await database.aggregateWithFilter(minimum: arguments.value("minimum") as Int)
         }
-        calls.add("aggregates-of-a-table", "aggregatesOfATable", isDeprecated: false) { database, arguments in
+        calls.add("aggregates-of-a-table", "aggregatesOfATable") { database, arguments in
             try await database.aggregatesOfATable()
         }
-        calls.add("aggregates-of-groups", "aggregatesOfGroups", isDeprecated: false) { database, arguments in
+        calls.add("aggregates-of-groups", "aggregatesOfGroups") { database, arguments in
             try await database.aggregatesOfGroups()
         }
-        calls.add("all-columns", "allColumns", isDeprecated: false) { database, arguments in
+        calls.add("all-columns", "allColumns") { database, arguments in
             try await database.allColumns(id: arguments.value("id") as Int)
         }
-        calls.add("all-columns-of-a-join", "allColumnsOfAJoin", isDeprecated: false) { database, arguments in
+        calls.add("all-columns-of-a-join", "allColumnsOfAJoin") { database, arguments in
             try await database.allColumnsOfAJoin(author: arguments.value("author") as Int)
         }
-        calls.add("all-columns-of-both-tables", "allColumnsOfBothTables", isDeprecated: false) { database, arguments in
+        calls.add("all-columns-of-both-tables", "allColumnsOfBothTables") { database, arguments in
             try await database.allColumnsOfBothTables(book: arguments.value("book") as Int)
         }
-        calls.add("annotated-types", "annotatedTypes", isDeprecated: false) { database, arguments in
+        calls.add("annotated-types", "annotatedTypes") { database, arguments in
             try await database.annotatedTypes(minimum: arguments.value("minimum") as Float, author: arguments.value("author") as Int)
         }
-        calls.add("autoincrement", "addNote", isDeprecated: false) { database, arguments in
+        calls.add("autoincrement", "addNote") { database, arguments in
             try await database.addNote(title: arguments.value("title") as String, due: arguments.value("due") as Date?)
         }
-        calls.add("autoincrement", "addNote", isDeprecated: true) { database, arguments in
-            try await database.addNote(title: arguments.value("title") as String, due: arguments.value("due") as DqliteValue)
-        }
-        calls.add("autoincrement", "addNoteByPosition", isDeprecated: false) { database, arguments in
+        calls.add("autoincrement", "addNoteByPosition") { database, arguments in
             try await database.addNoteByPosition(title: arguments.value("title") as String, due: arguments.value("due") as Date?)
         }
-        calls.add("autoincrement", "addNoteByPosition", isDeprecated: true) { database, arguments in
-            try await database.addNoteByPosition(parameter1: arguments.value("parameter1") as String, parameter2: arguments.value("parameter2") as DqliteValue)
-        }
-        calls.add("autoincrement", "addNotes", isDeprecated: false) { database, arguments in
+        calls.add("autoincrement", "addNotes") { database, arguments in
             try await database.addNotes(arguments.rows { (title: arguments.value("title") as String, due: arguments.value("due") as Date?) })
         }
-        calls.add("autoincrement", "addNotes", isDeprecated: true) { database, arguments in
-            try await database.addNotes(arguments.rows { (title: arguments.value("title") as String, due: arguments.value("due") as DqliteValue) })
-        }
-        calls.add("autoincrement", "postponeNote", isDeprecated: false) { database, arguments in
+        calls.add("autoincrement", "postponeNote") { database, arguments in
             try await database.postponeNote(due: arguments.value("due") as Date?, id: arguments.value("id") as Int)
         }
-        calls.add("autoincrement", "postponeNote", isDeprecated: true) { database, arguments in
-            try await database.postponeNote(due: arguments.value("due") as DqliteValue, id: arguments.value("id") as Int)
-        }
-        calls.add("case-expression", "caseExpression", isDeprecated: false) { database, arguments in
+        calls.add("case-expression", "caseExpression") { database, arguments in
             try await database.caseExpression()
         }
-        calls.add("coalesce", "coalescedColumns", isDeprecated: false) { database, arguments in
+        calls.add("coalesce", "coalescedColumns") { database, arguments in
             try await database.coalescedColumns()
         }
-        calls.add("column-types", "columnTypes", isDeprecated: false) { database, arguments in
+        calls.add("column-types", "columnTypes") { database, arguments in
             try await database.columnTypes()
         }
-        calls.add("column-without-name", "columnWithoutName", isDeprecated: false) { database, arguments in
+        calls.add("column-without-name", "columnWithoutName") { database, arguments in
             try await database.columnWithoutName()
         }
-        calls.add("columns-with-reserved-names", "reservedColumns", isDeprecated: false) { database, arguments in
+        calls.add("columns-with-reserved-names", "reservedColumns") { database, arguments in
             try await database.reservedColumns()
         }
-        calls.add("common-table-expression", "commonTableExpression", isDeprecated: false) { database, arguments in
+        calls.add("common-table-expression", "commonTableExpression") { database, arguments in
             try await database.commonTableExpression()
         }
-        calls.add("condition-excludes-null", "conditionExcludesNull", isDeprecated: false) { database, arguments in
+        calls.add("condition-excludes-null", "conditionExcludesNull") { database, arguments in
             try await database.conditionExcludesNull()
         }
-        calls.add("count", "countBooks", isDeprecated: false) { database, arguments in
+        calls.add("count", "countBooks") { database, arguments in
             try await database.countBooks()
         }
-        calls.add("date-functions", "dateFunctions", isDeprecated: false) { database, arguments in
+        calls.add("date-functions", "dateFunctions") { database, arguments in
             try await database.dateFunctions()
         }
-        calls.add("declared-types", "declaredTypes", isDeprecated: false) { database, arguments in
+        calls.add("declared-types", "declaredTypes") { database, arguments in
             try await database.declaredTypes(id: arguments.value("id") as Int)
         }
-        calls.add("delete", "deleteBook", isDeprecated: false) { database, arguments in
+        calls.add("delete", "deleteBook") { database, arguments in
             try await database.deleteBook(id: arguments.value("id") as Int)
         }
-        calls.add("delete-returning", "deleteReturning", isDeprecated: false) { database, arguments in
+        calls.add("delete-returning", "deleteReturning") { database, arguments in
             try await database.deleteReturning(book: arguments.value("book") as Int)
         }
-        calls.add("distinct", "countries", isDeprecated: false) { database, arguments in
+        calls.add("distinct", "countries") { database, arguments in
             try await database.countries()
         }
-        calls.add("documentation", "documented", isDeprecated: false) { database, arguments in
+        calls.add("documentation", "documented") { database, arguments in
             try await database.documented(id: arguments.value("id") as Int)
         }
-        calls.add("duplicate-columns", "duplicateColumns", isDeprecated: false) { database, arguments in
+        calls.add("duplicate-columns", "duplicateColumns") { database, arguments in
             try await database.duplicateColumns()
         }
-        calls.add("duplicate-columns", "duplicateColumnsOfStar", isDeprecated: false) { database, arguments in
+        calls.add("duplicate-columns", "duplicateColumnsOfStar") { database, arguments in
             try await database.duplicateColumnsOfStar()
         }
-        calls.add("duplicate-columns", "starAndAlias", isDeprecated: false) { database, arguments in
+        calls.add("duplicate-columns", "starAndAlias") { database, arguments in
             try await database.starAndAlias()
         }
-        calls.add("enum-of-two-columns", "teamsOfMatch", isDeprecated: false) { database, arguments in
+        calls.add("enum-of-two-columns", "teamsOfMatch") { database, arguments in
             try await database.teamsOfMatch(id: arguments.value("id") as Int)
         }
-        calls.add("enum-values", "addTask", isDeprecated: false) { database, arguments in
+        calls.add("enum-values", "addTask") { database, arguments in
             try await database.addTask(priority: arguments.value("priority") as TaskPriority, size: arguments.value("size") as TaskSize?)
         }
-        calls.add("enums", "ticketsInState", isDeprecated: false) { database, arguments in
+        calls.add("enums", "ticketsInState") { database, arguments in
             try await database.ticketsInState(state: arguments.value("state") as TicketState)
         }
-        calls.add("exists", "hasBooks", isDeprecated: false) { database, arguments in
+        calls.add("exists", "hasBooks") { database, arguments in
             try await database.hasBooks(author: arguments.value("author") as Int)
         }
-        calls.add("expressions", "expressions", isDeprecated: false) { database, arguments in
+        calls.add("expressions", "expressions") { database, arguments in
             try await database.expressions(divisor: arguments.value("divisor") as Int)
         }
-        calls.add("forced-nullability", "forcedNullability", isDeprecated: false) { database, arguments in
+        calls.add("forced-nullability", "forcedNullability") { database, arguments in
             try await database.forcedNullability()
         }
-        calls.add("full-join", "fullJoin", isDeprecated: false) { database, arguments in
+        calls.add("full-join", "fullJoin") { database, arguments in
             try await database.fullJoin()
         }
-        calls.add("full-text-search", "search", isDeprecated: false) { database, arguments in
+        calls.add("full-text-search", "search") { database, arguments in
             try await database.search(words: arguments.value("words") as String)
         }
-        calls.add("in-list", "booksByID", isDeprecated: false) { database, arguments in
+        calls.add("in-list", "booksByID") { database, arguments in
             try await database.booksByID(ids: arguments.list("ids") as [Int])
         }
-        calls.add("in-list-of-parameters", "titlesOfTwoBooks", isDeprecated: false) { database, arguments in
+        calls.add("in-list-of-parameters", "titlesOfTwoBooks") { database, arguments in
             try await database.titlesOfTwoBooks(first: arguments.value("first") as Int, second: arguments.value("second") as Int)
         }
-        calls.add("in-list-of-parameters", "booksOfThreeAuthors", isDeprecated: false) { database, arguments in
+        calls.add("in-list-of-parameters", "booksOfThreeAuthors") { database, arguments in
             try await database.booksOfThreeAuthors(first: arguments.value("first") as Int, second: arguments.value("second") as Int, third: arguments.value("third") as Int)
         }
-        calls.add("insert", "insertAuthor", isDeprecated: false) { database, arguments in
-            try await database.insertAuthor(name: arguments.value("name") as String, born: arguments.value("born") as Date?, country: arguments.value("country") as String?)
+        calls.add("insert", "insertAuthor") { database, arguments in
+            try await database.insertAuthor(name: arguments.value("name") as String, born: arguments.value("born") as DqliteDay?, country: arguments.value("country") as String?)
         }
-        calls.add("insert-default-values", "insertDefaultValues", isDeprecated: false) { database, arguments in
+        calls.add("insert-default-values", "insertDefaultValues") { database, arguments in
             try await database.insertDefaultValues()
         }
-        calls.add("insert-from-select", "insertFromSelect", isDeprecated: false) { database, arguments in
+        calls.add("insert-from-select", "insertFromSelect") { database, arguments in
             try await database.insertFromSelect(tag: arguments.value("tag") as String, author: arguments.value("author") as Int)
         }
-        calls.add("insert-many-returning", "insertManyReturning", isDeprecated: false) { database, arguments in
-            try await database.insertManyReturning(arguments.rows { (name: arguments.value("name") as String, born: arguments.value("born") as Date?) })
+        calls.add("insert-many-returning", "insertManyReturning") { database, arguments in
+            try await database.insertManyReturning(arguments.rows { (name: arguments.value("name") as String, born: arguments.value("born") as DqliteDay?) })
         }
-        calls.add("insert-many-rows", "insertManyRows", isDeprecated: false) { database, arguments in
+        calls.add("insert-many-rows", "insertManyRows") { database, arguments in
             try await database.insertManyRows(arguments.rows { (book: arguments.value("book") as Int, name: arguments.value("name") as String) })
         }
-        calls.add("insert-many-values", "insertManyValues", isDeprecated: false) { database, arguments in
+        calls.add("insert-many-values", "insertManyValues") { database, arguments in
             try await database.insertManyValues(arguments.rows { (arguments.value("") as String) })
         }
-        calls.add("insert-many-with-another-parameter", "insertManyWithAnotherParameter", isDeprecated: false) { database, arguments in
+        calls.add("insert-many-with-another-parameter", "insertManyWithAnotherParameter") { database, arguments in
             try await database.insertManyWithAnotherParameter(arguments.rows { (id: arguments.value("id") as Int, name: arguments.value("name") as String) }, other: arguments.value("other") as String)
         }
-        calls.add("insert-returning", "insertReturning", isDeprecated: false) { database, arguments in
+        calls.add("insert-returning", "insertReturning") { database, arguments in
             try await database.insertReturning(title: arguments.value("title") as String, author: arguments.value("author") as Int, price: arguments.value("price") as Double)
         }
-        calls.add("insert-returns-id", "insertReturnsID", isDeprecated: false) { database, arguments in
+        calls.add("insert-returns-id", "insertReturnsID") { database, arguments in
             try await database.insertReturnsID(name: arguments.value("name") as String)
         }
-        calls.add("insert-without-columns", "insertWithoutColumns", isDeprecated: false) { database, arguments in
-            try await database.insertWithoutColumns(id: arguments.value("id") as Int, name: arguments.value("name") as String, born: arguments.value("born") as Date?, country: arguments.value("country") as String?)
+        calls.add("insert-without-columns", "insertWithoutColumns") { database, arguments in
+            try await database.insertWithoutColumns(id: arguments.value("id") as Int, name: arguments.value("name") as String, born: arguments.value("born") as DqliteDay?, country: arguments.value("country") as String?)
         }
-        calls.add("intersect", "intersection", isDeprecated: false) { database, arguments in
+        calls.add("intersect", "intersection") { database, arguments in
             try await database.intersection()
         }
-        calls.add("is-null-expression", "isNullExpression", isDeprecated: false) { database, arguments in
+        calls.add("is-null-expression", "isNullExpression") { database, arguments in
             try await database.isNullExpression()
         }
-        calls.add("join-using", "joinUsing", isDeprecated: false) { database, arguments in
+        calls.add("join-using", "joinUsing") { database, arguments in
             try await database.joinUsing(tag: arguments.value("tag") as String, book: arguments.value("book") as Int)
         }
-        calls.add("json", "jsonFunctions", isDeprecated: false) { database, arguments in
+        calls.add("json", "jsonFunctions") { database, arguments in
             try await database.jsonFunctions(book: arguments.value("book") as Int)
         }
-        calls.add("json-each", "jsonEach", isDeprecated: false) { database, arguments in
+        calls.add("json-each", "jsonEach") { database, arguments in
             try await database.jsonEach(array: arguments.value("array") as String)
         }
-        calls.add("last-id", "useLabel", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "useLabel") { database, arguments in
             try await database.useLabel(name: arguments.value("name") as String)
         }
-        calls.add("last-id", "useWord", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "useWord") { database, arguments in
             try await database.useWord(text: arguments.value("text") as String?)
         }
-        calls.add("last-id", "addLabelOrIgnore", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "addLabelOrIgnore") { database, arguments in
             try await database.addLabelOrIgnore(name: arguments.value("name") as String)
         }
-        calls.add("last-id", "addLabelOrNothing", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "addLabelOrNothing") { database, arguments in
             try await database.addLabelOrNothing(name: arguments.value("name") as String)
         }
-        calls.add("last-id", "useRareLabel", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "useRareLabel") { database, arguments in
             try await database.useRareLabel(name: arguments.value("name") as String)
         }
-        calls.add("last-id", "addColor", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "addColor") { database, arguments in
             try await database.addColor(name: arguments.value("name") as String?)
         }
-        calls.add("last-id", "addOptionalColor", isDeprecated: false) { database, arguments in
+        calls.add("last-id", "addOptionalColor") { database, arguments in
             try await database.addOptionalColor(name: arguments.value("name") as String?)
         }
-        calls.add("left-join", "leftJoin", isDeprecated: false) { database, arguments in
+        calls.add("left-join", "leftJoin") { database, arguments in
             try await database.leftJoin(id: arguments.value("id") as Int)
         }
-        calls.add("left-join-with-condition", "leftJoinWithCondition", isDeprecated: false) { database, arguments in
+        calls.add("left-join-with-condition", "leftJoinWithCondition") { database, arguments in
             try await database.leftJoinWithCondition()
         }
-        calls.add("limit", "newestBooks", isDeprecated: false) { database, arguments in
+        calls.add("limit", "newestBooks") { database, arguments in
             try await database.newestBooks(count: arguments.value("count") as Int, offset: arguments.value("offset") as Int)
         }
-        calls.add("list-affinity", "booksWithNumericTitles", isDeprecated: false) { database, arguments in
+        calls.add("list-affinity", "booksWithNumericTitles") { database, arguments in
             try await database.booksWithNumericTitles(titles: arguments.list("titles") as [Int])
         }
-        calls.add("list-affinity", "booksWithOtherPrices", isDeprecated: false) { database, arguments in
+        calls.add("list-affinity", "booksWithOtherPrices") { database, arguments in
             try await database.booksWithOtherPrices(prices: arguments.list("prices") as [Double])
         }
-        calls.add("list-of-blobs", "booksWithCovers", isDeprecated: false) { database, arguments in
+        calls.add("list-of-blobs", "booksWithCovers") { database, arguments in
             try await database.booksWithCovers(covers: arguments.list("covers") as [[UInt8]])
         }
-        calls.add("migrations-with-all-features", "withAllFeatures", isDeprecated: false) { database, arguments in
+        calls.add("migrations-with-all-features", "withAllFeatures") { database, arguments in
             try await database.withAllFeatures(a: arguments.value("a") as Int, b: arguments.value("b") as String)
         }
-        calls.add("names-from-context", "contextOfPage", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfPage") { database, arguments in
             try await database.contextOfPage(title: arguments.value("title") as String, limit: arguments.value("limit") as Int, offset: arguments.value("offset") as Int)
         }
-        calls.add("names-from-context", "contextOfPage", isDeprecated: true) { database, arguments in
-            try await database.contextOfPage(parameter1: arguments.value("parameter1") as String, parameter2: arguments.value("parameter2") as Int, parameter3: arguments.value("parameter3") as Int)
-        }
-        calls.add("names-from-context", "contextOfLimitWithComma", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfLimitWithComma") { database, arguments in
             try await database.contextOfLimitWithComma(offset: arguments.value("offset") as Int, limit: arguments.value("limit") as Int)
         }
-        calls.add("names-from-context", "contextOfLimitWithComma", isDeprecated: true) { database, arguments in
-            try await database.contextOfLimitWithComma(parameter1: arguments.value("parameter1") as Int, parameter2: arguments.value("parameter2") as Int)
-        }
-        calls.add("names-from-context", "contextOfFunctions", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfFunctions") { database, arguments in
             try await database.contextOfFunctions(rest: arguments.value("rest") as Int, label: arguments.value("label") as DqliteValue, title: arguments.value("title") as String, price: arguments.value("price") as Double, price2: arguments.value("price2") as Double)
         }
-        calls.add("names-from-context", "contextOfFunctions", isDeprecated: true) { database, arguments in
-            try await database.contextOfFunctions(parameter1: arguments.value("parameter1") as Int, parameter2: arguments.value("parameter2") as DqliteValue, parameter3: arguments.value("parameter3") as String, parameter4: arguments.value("parameter4") as Double, parameter5: arguments.value("parameter5") as Double)
-        }
-        calls.add("names-from-context", "contextOfAggregate", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfAggregate") { database, arguments in
             try await database.contextOfAggregate(count: arguments.value("count") as Int)
         }
-        calls.add("names-from-context", "contextOfAggregate", isDeprecated: true) { database, arguments in
-            try await database.contextOfAggregate(parameter1: arguments.value("parameter1") as Int)
-        }
-        calls.add("names-from-context", "contextOfAssignments", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfAssignments") { database, arguments in
             try await database.contextOfAssignments(price: arguments.value("price") as Double, title: arguments.value("title") as String, id: arguments.value("id") as Int)
         }
-        calls.add("names-from-context", "contextOfAssignments", isDeprecated: true) { database, arguments in
-            try await database.contextOfAssignments(parameter1: arguments.value("parameter1") as Double, parameter2: arguments.value("parameter2") as String, id: arguments.value("id") as Int)
-        }
-        calls.add("names-from-context", "contextOfInsert", isDeprecated: false) { database, arguments in
+        calls.add("names-from-context", "contextOfInsert") { database, arguments in
             try await database.contextOfInsert(name: arguments.value("name") as String, country: arguments.value("country") as String)
         }
-        calls.add("names-from-context", "contextOfInsert", isDeprecated: true) { database, arguments in
-            try await database.contextOfInsert(parameter1: arguments.value("parameter1") as String, parameter2: arguments.value("parameter2") as String)
+        calls.add("names-from-context", "contextWithAnnotation") { database, arguments in
+            try await database.contextWithAnnotation(limit: arguments.value("limit") as Int32)
         }
-        calls.add("names-from-context", "contextWithOldAnnotation", isDeprecated: false) { database, arguments in
-            try await database.contextWithOldAnnotation(limit: arguments.value("limit") as Int32)
-        }
-        calls.add("names-from-context", "contextWithOldAnnotation", isDeprecated: true) { database, arguments in
-            try await database.contextWithOldAnnotation(parameter1: arguments.value("parameter1") as Int32)
-        }
-        calls.add("natural-join", "naturalJoin", isDeprecated: false) { database, arguments in
+        calls.add("natural-join", "naturalJoin") { database, arguments in
             try await database.naturalJoin()
         }
-        calls.add("not-in-list", "booksWithoutTags", isDeprecated: false) { database, arguments in
+        calls.add("not-in-list", "booksWithoutTags") { database, arguments in
             try await database.booksWithoutTags(since: arguments.value("since") as Date, names: arguments.list("names") as [String])
         }
-        calls.add("numbered-parameters", "numberedParameters", isDeprecated: false) { database, arguments in
+        calls.add("numbered-parameters", "numberedParameters") { database, arguments in
             try await database.numberedParameters(price: arguments.value("price") as Double, author: arguments.value("author") as Int)
         }
-        calls.add("odd-text", "oddText", isDeprecated: false) { database, arguments in
+        calls.add("odd-text", "oddText") { database, arguments in
             try await database.oddText()
         }
-        calls.add("odd-text", "oddLine", isDeprecated: false) { database, arguments in
+        calls.add("odd-text", "oddLine") { database, arguments in
             try await database.oddLine()
         }
-        calls.add("odd-text", "oddParameters", isDeprecated: false) { database, arguments in
+        calls.add("odd-text", "oddParameters") { database, arguments in
             try await database.oddParameters(callOptions: arguments.value("callOptions") as DqliteValue, callFile: arguments.value("callFile") as DqliteValue, callLine: arguments.value("callLine") as Double, result: arguments.value("result") as Double, stored: arguments.value("stored") as Double)
         }
-        calls.add("optional-parameters", "booksWithPages", isDeprecated: false) { database, arguments in
+        calls.add("optional-parameters", "booksWithPages") { database, arguments in
             try await database.booksWithPages(pages: arguments.value("pages") as Int?)
         }
-        calls.add("optional-parameters", "changeBook", isDeprecated: false) { database, arguments in
+        calls.add("optional-parameters", "changeBook") { database, arguments in
             try await database.changeBook(title: arguments.value("title") as String?, fallback: arguments.value("fallback") as String?, pages: arguments.value("pages") as Int?, id: arguments.value("id") as Int)
         }
-        calls.add("optional-parameters", "booksOfOptionalAuthor", isDeprecated: false) { database, arguments in
+        calls.add("optional-parameters", "booksOfOptionalAuthor") { database, arguments in
             try await database.booksOfOptionalAuthor(author: arguments.value("author") as Int?)
         }
-        calls.add("optional-parameters", "pagesOrNull", isDeprecated: false) { database, arguments in
-            try await database.pagesOrNull(pages: arguments.value("pages") as Int)
+        calls.add("optional-parameters", "pagesOrNull") { database, arguments in
+            try await database.pagesOrNull(pages: arguments.value("pages") as Int?)
         }
-        calls.add("own-types", "ownTypes", isDeprecated: false) { database, arguments in
+        calls.add("own-types", "ownTypes") { database, arguments in
             try await database.ownTypes(id: arguments.value("id") as OwnAuthorID, born: arguments.value("born") as Day)
         }
-        calls.add("parameter-of-unknown-type", "echo", isDeprecated: false) { database, arguments in
+        calls.add("parameter-of-unknown-type", "echo") { database, arguments in
             try await database.echo(value: arguments.value("value") as DqliteValue)
         }
-        calls.add("parameter-styles", "styleQuestionMarks", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleQuestionMarks") { database, arguments in
             try await database.styleQuestionMarks(pages: arguments.value("pages") as Int?, translator: arguments.value("translator") as Int?, id: arguments.value("id") as Int)
         }
-        calls.add("parameter-styles", "styleNumbers", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNumbers") { database, arguments in
             try await database.styleNumbers(id: arguments.value("id") as Int, translator: arguments.value("translator") as Int?, pages: arguments.value("pages") as Int?)
         }
-        calls.add("parameter-styles", "styleDollars", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleDollars") { database, arguments in
             try await database.styleDollars(translator: arguments.value("translator") as Int?, id: arguments.value("id") as Int, pages: arguments.value("pages") as Int?)
         }
-        calls.add("parameter-styles", "styleDollars", isDeprecated: true) { database, arguments in
-            try await database.styleDollars(parameter1: arguments.value("parameter1") as Int?, parameter2: arguments.value("parameter2") as Int?, parameter3: arguments.value("parameter3") as Int)
-        }
-        calls.add("parameter-styles", "styleNames", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNames") { database, arguments in
             try await database.styleNames(pages: arguments.value("pages") as Int?, translator: arguments.value("translator") as Int?, id: arguments.value("id") as Int)
         }
-        calls.add("parameter-styles", "styleNumbersAndQuestionMarks", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNumbersAndQuestionMarks") { database, arguments in
             try await database.styleNumbersAndQuestionMarks(id: arguments.value("id") as Int, pages: arguments.value("pages") as Int?, translator: arguments.value("translator") as Int?)
         }
-        calls.add("parameter-styles", "styleNameAndItsNumber", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNameAndItsNumber") { database, arguments in
             try await database.styleNameAndItsNumber(pages: arguments.value("pages") as DqliteValue, id: arguments.value("id") as Int, translator: arguments.value("translator") as Int?)
         }
-        calls.add("parameter-styles", "styleNameWithColons", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNameWithColons") { database, arguments in
             try await database.styleNameWithColons(pagesInteger: arguments.value("pagesInteger") as Int?, id: arguments.value("id") as Int)
         }
-        calls.add("parameter-styles", "styleDollarsWithoutContext", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleDollarsWithoutContext") { database, arguments in
             try await database.styleDollarsWithoutContext(argument1: arguments.value("argument1") as DqliteValue, argument2: arguments.value("argument2") as DqliteValue)
         }
-        calls.add("parameter-styles", "styleDollarsWithoutContext", isDeprecated: true) { database, arguments in
-            try await database.styleDollarsWithoutContext(parameter1: arguments.value("parameter1") as DqliteValue, parameter2: arguments.value("parameter2") as DqliteValue)
-        }
-        calls.add("parameter-styles", "styleNumbersAroundList", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNumbersAroundList") { database, arguments in
             try await database.styleNumbersAroundList(price: arguments.value("price") as Double, pages: arguments.value("pages") as Int, ids: arguments.list("ids") as [Int])
         }
-        calls.add("parameter-styles", "styleListTwice", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleListTwice") { database, arguments in
             try await database.styleListTwice(people: arguments.list("people") as [Int], price: arguments.value("price") as Double)
         }
-        calls.add("parameter-styles", "styleNumbersInRows", isDeprecated: false) { database, arguments in
+        calls.add("parameter-styles", "styleNumbersInRows") { database, arguments in
             try await database.styleNumbersInRows(arguments.rows { (book: arguments.value("book") as Int, id: arguments.value("id") as String) }, reader: arguments.value("reader") as String)
         }
-        calls.add("parameter-styles", "styleNumbersInRows", isDeprecated: true) { database, arguments in
-            try await database.styleNumbersInRows(arguments.rows { (book: arguments.value("book") as Int, id: arguments.value("id") as String) }, parameter3: arguments.value("parameter3") as String)
-        }
-        calls.add("parameter-that-can-be-null", "booksOfCountry", isDeprecated: false) { database, arguments in
+        calls.add("parameter-that-can-be-null", "booksOfCountry") { database, arguments in
             try await database.booksOfCountry(country: arguments.value("country") as String?)
         }
-        calls.add("parameters-with-reserved-names", "reservedParameters", isDeprecated: false) { database, arguments in
+        calls.add("parameters-with-reserved-names", "reservedParameters") { database, arguments in
             try await database.reservedParameters(query: arguments.value("query") as String, line: arguments.value("line") as Int?, options: arguments.value("options") as Double, in: arguments.value("in") as Int)
         }
-        calls.add("quoted-names", "quotedNames", isDeprecated: false) { database, arguments in
+        calls.add("quoted-names", "quotedNames") { database, arguments in
             try await database.quotedNames()
         }
-        calls.add("recursive", "numbers", isDeprecated: false) { database, arguments in
+        calls.add("recursive", "numbers") { database, arguments in
             try await database.numbers(last: arguments.value("last") as Int)
         }
-        calls.add("repeated-parameter", "peopleOfBook", isDeprecated: false) { database, arguments in
+        calls.add("repeated-parameter", "peopleOfBook") { database, arguments in
             try await database.peopleOfBook(book: arguments.value("book") as Int)
         }
-        calls.add("replace", "replaceTag", isDeprecated: false) { database, arguments in
+        calls.add("replace", "replaceTag") { database, arguments in
             try await database.replaceTag(book: arguments.value("book") as Int, name: arguments.value("name") as String)
         }
-        calls.add("right-join", "rightJoin", isDeprecated: false) { database, arguments in
+        calls.add("right-join", "rightJoin") { database, arguments in
             try await database.rightJoin()
         }
-        calls.add("row-id", "rowIDs", isDeprecated: false) { database, arguments in
+        calls.add("row-id", "rowIDs") { database, arguments in
             try await database.rowIDs(id: arguments.value("id") as Int)
         }
-        calls.add("row-type-for-one-column", "titleRow", isDeprecated: false) { database, arguments in
+        calls.add("row-type-for-one-column", "titleRow") { database, arguments in
             try await database.titleRow(id: arguments.value("id") as Int)
         }
-        calls.add("scalar-subquery", "scalarSubquery", isDeprecated: false) { database, arguments in
+        calls.add("scalar-subquery", "scalarSubquery") { database, arguments in
             try await database.scalarSubquery(id: arguments.value("id") as Int)
         }
-        calls.add("self-join", "selfJoin", isDeprecated: false) { database, arguments in
+        calls.add("self-join", "selfJoin") { database, arguments in
             try await database.selfJoin(book: arguments.value("book") as Int)
         }
-        calls.add("several-statements", "firstOfSeveral", isDeprecated: false) { database, arguments in
+        calls.add("several-statements", "firstOfSeveral") { database, arguments in
             try await database.firstOfSeveral()
         }
-        calls.add("several-statements", "secondOfSeveral", isDeprecated: false) { database, arguments in
+        calls.add("several-statements", "secondOfSeveral") { database, arguments in
             try await database.secondOfSeveral()
         }
-        calls.add("several-statements", "thirdOfSeveral", isDeprecated: false) { database, arguments in
+        calls.add("several-statements", "thirdOfSeveral") { database, arguments in
             try await database.thirdOfSeveral()
         }
-        calls.add("shared-row-type", "bookSummary", isDeprecated: false) { database, arguments in
+        calls.add("shared-row-type", "bookSummary") { database, arguments in
             try await database.bookSummary(id: arguments.value("id") as Int)
         }
-        calls.add("shared-row-type", "bookSummaries", isDeprecated: false) { database, arguments in
+        calls.add("shared-row-type", "bookSummaries") { database, arguments in
             try await database.bookSummaries(author: arguments.value("author") as Int)
         }
-        calls.add("sqlc", "CreateAuthor", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "CreateAuthor") { database, arguments in
             try await database.CreateAuthor(name: arguments.value("name") as String, country: arguments.value("country") as String?)
         }
-        calls.add("sqlc", "RenameAuthor", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "RenameAuthor") { database, arguments in
             try await database.RenameAuthor(newName: arguments.value("newName") as String, country: arguments.value("country") as String?, id: arguments.value("id") as Int)
         }
-        calls.add("sqlc", "ListBooks", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "ListBooks") { database, arguments in
             try await database.ListBooks(authors: arguments.list("authors") as [Int], except: arguments.value("except") as Int, pages: arguments.value("pages") as Int?)
         }
-        calls.add("sqlc", "SetPages", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "SetPages") { database, arguments in
             try await database.SetPages(id: arguments.value("id") as Int, pages: arguments.value("pages") as Int?)
         }
-        calls.add("sqlc", "CopyTags", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "CopyTags") { database, arguments in
             try await database.CopyTags(arguments.rows { (book: arguments.value("book") as Int, name: arguments.value("name") as String) })
         }
-        calls.add("sqlc", "BookWithPeople", isDeprecated: false) { database, arguments in
+        calls.add("sqlc", "BookWithPeople") { database, arguments in
             try await database.BookWithPeople(id: arguments.value("id") as Int)
         }
-        calls.add("sqlite-documentation", "documentation1", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation1") { database, arguments in
             try await database.documentation1()
         }
-        calls.add("sqlite-documentation", "documentation2", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation2") { database, arguments in
             try await database.documentation2()
         }
-        calls.add("sqlite-documentation", "documentation3", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation3") { database, arguments in
             try await database.documentation3()
         }
-        calls.add("sqlite-documentation", "documentation4", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation4") { database, arguments in
             try await database.documentation4()
         }
-        calls.add("sqlite-documentation", "documentation5", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation5") { database, arguments in
             try await database.documentation5()
         }
-        calls.add("sqlite-documentation", "documentation6", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation6") { database, arguments in
             try await database.documentation6()
         }
-        calls.add("sqlite-documentation", "documentation7", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation7") { database, arguments in
             try await database.documentation7()
         }
-        calls.add("sqlite-documentation", "documentation8", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation8") { database, arguments in
             try await database.documentation8()
         }
-        calls.add("sqlite-documentation", "documentation9", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation9") { database, arguments in
             try await database.documentation9()
         }
-        calls.add("sqlite-documentation", "documentation10", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation10") { database, arguments in
             try await database.documentation10()
         }
-        calls.add("sqlite-documentation", "documentation11", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation11") { database, arguments in
             try await database.documentation11()
         }
-        calls.add("sqlite-documentation", "documentation12", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation12") { database, arguments in
             try await database.documentation12()
         }
-        calls.add("sqlite-documentation", "documentation13", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation13") { database, arguments in
             try await database.documentation13()
         }
-        calls.add("sqlite-documentation", "documentation14", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation14") { database, arguments in
             try await database.documentation14()
         }
-        calls.add("sqlite-documentation", "documentation15", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation15") { database, arguments in
             try await database.documentation15()
         }
-        calls.add("sqlite-documentation", "documentation16", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation16") { database, arguments in
             try await database.documentation16()
         }
-        calls.add("sqlite-documentation", "documentation17", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation17") { database, arguments in
             try await database.documentation17()
         }
-        calls.add("sqlite-documentation", "documentation18", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation18") { database, arguments in
             try await database.documentation18()
         }
-        calls.add("sqlite-documentation", "documentation19", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation19") { database, arguments in
             try await database.documentation19()
         }
-        calls.add("sqlite-documentation", "documentation20", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation20") { database, arguments in
             try await database.documentation20()
         }
-        calls.add("sqlite-documentation", "documentation21", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation21") { database, arguments in
             try await database.documentation21()
         }
-        calls.add("sqlite-documentation", "documentation22", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation22") { database, arguments in
             try await database.documentation22()
         }
-        calls.add("sqlite-documentation", "documentation23", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation23") { database, arguments in
             try await database.documentation23()
         }
-        calls.add("sqlite-documentation", "documentation24", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation24") { database, arguments in
             try await database.documentation24()
         }
-        calls.add("sqlite-documentation", "documentation25", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation25") { database, arguments in
             try await database.documentation25()
         }
-        calls.add("sqlite-documentation", "documentation26", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation26") { database, arguments in
             try await database.documentation26()
         }
-        calls.add("sqlite-documentation", "documentation27", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation27") { database, arguments in
             try await database.documentation27()
         }
-        calls.add("sqlite-documentation", "documentation28", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation28") { database, arguments in
             try await database.documentation28()
         }
-        calls.add("sqlite-documentation", "documentation29", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation29") { database, arguments in
             try await database.documentation29()
         }
-        calls.add("sqlite-documentation", "documentation30", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation30") { database, arguments in
             try await database.documentation30()
         }
-        calls.add("sqlite-documentation", "documentation31", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation31") { database, arguments in
             try await database.documentation31()
         }
-        calls.add("sqlite-documentation", "documentation32", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation32") { database, arguments in
             try await database.documentation32()
         }
-        calls.add("sqlite-documentation", "documentation33", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation33") { database, arguments in
             try await database.documentation33()
         }
-        calls.add("sqlite-documentation", "documentation34", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation34") { database, arguments in
             try await database.documentation34()
         }
-        calls.add("sqlite-documentation", "documentation35", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation35") { database, arguments in
             try await database.documentation35()
         }
-        calls.add("sqlite-documentation", "documentation36", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation36") { database, arguments in
             try await database.documentation36()
         }
-        calls.add("sqlite-documentation", "documentation37", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation37") { database, arguments in
             try await database.documentation37()
         }
-        calls.add("sqlite-documentation", "documentation38", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation38") { database, arguments in
             try await database.documentation38()
         }
-        calls.add("sqlite-documentation", "documentation39", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation39") { database, arguments in
             try await database.documentation39()
         }
-        calls.add("sqlite-documentation", "documentation40", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation40") { database, arguments in
             try await database.documentation40()
         }
-        calls.add("sqlite-documentation", "documentation41", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation41") { database, arguments in
             try await database.documentation41()
         }
-        calls.add("sqlite-documentation", "documentation42", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation42") { database, arguments in
             try await database.documentation42()
         }
-        calls.add("sqlite-documentation", "documentation43", isDeprecated: false) { database, arguments in
+        calls.add("sqlite-documentation", "documentation43") { database, arguments in
             try await database.documentation43()
         }
-        calls.add("union", "unionOfNames", isDeprecated: false) { database, arguments in
+        calls.add("union", "unionOfNames") { database, arguments in
             try await database.unionOfNames()
         }
-        calls.add("union-of-types", "unionOfTypes", isDeprecated: false) { database, arguments in
+        calls.add("union-of-types", "unionOfTypes") { database, arguments in
             try await database.unionOfTypes()
         }
-        calls.add("unnamed-parameters", "unnamedParameters", isDeprecated: false) { database, arguments in
+        calls.add("unnamed-parameters", "unnamedParameters") { database, arguments in
             try await database.unnamedParameters(author: arguments.value("author") as Int, price: arguments.value("price") as Double, price2: arguments.value("price2") as Double)
         }
-        calls.add("untyped-columns", "untypedColumns", isDeprecated: false) { database, arguments in
+        calls.add("untyped-columns", "untypedColumns") { database, arguments in
             try await database.untypedColumns(id: arguments.value("id") as String)
         }
-        calls.add("update", "updatePrice", isDeprecated: false) { database, arguments in
+        calls.add("update", "updatePrice") { database, arguments in
             try await database.updatePrice(factor: arguments.value("factor") as Double, translator: arguments.value("translator") as Int?, id: arguments.value("id") as Int)
         }
-        calls.add("update-from", "updateFrom", isDeprecated: false) { database, arguments in
+        calls.add("update-from", "updateFrom") { database, arguments in
             try await database.updateFrom(author: arguments.value("author") as Int)
         }
-        calls.add("update-returning", "updateReturning", isDeprecated: false) { database, arguments in
+        calls.add("update-returning", "updateReturning") { database, arguments in
             try await database.updateReturning(author: arguments.value("author") as Int)
         }
-        calls.add("upsert", "upsert", isDeprecated: false) { database, arguments in
-            try await database.upsert(id: arguments.value("id") as String, book: arguments.value("book") as Int, reader: arguments.value("reader") as String, due: arguments.value("due") as Date?)
+        calls.add("upsert", "upsert") { database, arguments in
+            try await database.upsert(id: arguments.value("id") as String, book: arguments.value("book") as Int, reader: arguments.value("reader") as String, due: arguments.value("due") as DqliteDay?)
         }
-        calls.add("upsert-if-changed", "setTranslator", isDeprecated: false) { database, arguments in
+        calls.add("upsert-if-changed", "setTranslator") { database, arguments in
             try await database.setTranslator(id: arguments.value("id") as Int, title: arguments.value("title") as String, author: arguments.value("author") as Int, price: arguments.value("price") as Double, translator: arguments.value("translator") as Int?)
         }
-        calls.add("values", "constants", isDeprecated: false) { database, arguments in
+        calls.add("values", "constants") { database, arguments in
             try await database.constants()
         }
-        calls.add("view", "viewRows", isDeprecated: false) { database, arguments in
+        calls.add("view", "viewRows") { database, arguments in
             try await database.viewRows()
         }
-        calls.add("warning-automatic-index", "warningAutomaticIndex", isDeprecated: false) { database, arguments in
+        calls.add("warning-automatic-index", "warningAutomaticIndex") { database, arguments in
             try await database.warningAutomaticIndex(id: arguments.value("id") as Int)
         }
-        calls.add("warning-column-types", "eventWithWarnings", isDeprecated: false) { database, arguments in
+        calls.add("warning-column-types", "eventWithWarnings") { database, arguments in
             try await database.eventWithWarnings(id: arguments.value("id") as Int)
         }
-        calls.add("warning-column-types", "eventTotal", isDeprecated: false) { database, arguments in
+        calls.add("warning-column-types", "eventTotal") { database, arguments in
             try await database.eventTotal()
         }
-        calls.add("warning-column-types", "eventTexts", isDeprecated: false) { database, arguments in
+        calls.add("warning-column-types", "eventTexts") { database, arguments in
             try await database.eventTexts(words: arguments.value("words") as String)
         }
-        calls.add("warning-exec-with-columns", "execWithColumns", isDeprecated: false) { database, arguments in
+        calls.add("warning-exec-with-columns", "execWithColumns") { database, arguments in
             try await database.execWithColumns()
         }
-        calls.add("warning-exec-with-columns", "execWithReturning", isDeprecated: false) { database, arguments in
+        calls.add("warning-exec-with-columns", "execWithReturning") { database, arguments in
             try await database.execWithReturning(pages: arguments.value("pages") as Int?, author: arguments.value("author") as Int)
         }
-        calls.add("warning-misplaced-annotation", "misplacedAnnotations", isDeprecated: false) { database, arguments in
+        calls.add("warning-misplaced-annotation", "misplacedAnnotations") { database, arguments in
             try await database.misplacedAnnotations(id: arguments.value("id") as Int)
         }
-        calls.add("warning-quoted-string", "frenchAuthors", isDeprecated: false) { database, arguments in
+        calls.add("warning-quoted-string", "frenchAuthors") { database, arguments in
             try await database.frenchAuthors()
         }
-        calls.add("warning-scan", "warningScan", isDeprecated: false) { database, arguments in
+        calls.add("warning-scan", "warningScan") { database, arguments in
             try await database.warningScan(price: arguments.value("price") as Double)
         }
-        calls.add("warning-scan-of-aggregate", "warningScanOfAggregate", isDeprecated: false) { database, arguments in
+        calls.add("warning-scan-of-aggregate", "warningScanOfAggregate") { database, arguments in
             try await database.warningScanOfAggregate()
         }
-        calls.add("warning-sort", "warningSort", isDeprecated: false) { database, arguments in
+        calls.add("warning-sort", "warningSort") { database, arguments in
             try await database.warningSort(author: arguments.value("author") as Int)
         }
-        calls.add("window-functions", "windowFunctions", isDeprecated: false) { database, arguments in
+        calls.add("window-functions", "windowFunctions") { database, arguments in
             try await database.windowFunctions()
         }
-        calls.add("without-rowid", "addCity", isDeprecated: false) { database, arguments in
+        calls.add("without-rowid", "addCity") { database, arguments in
             try await database.addCity(code: arguments.value("code") as Int, name: arguments.value("name") as String?, area: arguments.value("area") as Double)
         }
-        calls.add("without-rowid", "cityWithCode", isDeprecated: false) { database, arguments in
+        calls.add("without-rowid", "cityWithCode") { database, arguments in
             try await database.cityWithCode(code: arguments.value("code") as Int)
         }
         return calls

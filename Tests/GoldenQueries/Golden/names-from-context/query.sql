@@ -19,6 +19,6 @@ UPDATE book SET price = price + ?, title = upper(?) WHERE id = ?;
 -- name: contextOfInsert :exec
 INSERT INTO author (name, country) VALUES (trim(?), upper(?));
 
--- name: contextWithOldAnnotation :many
--- param: parameter1 Int32
+-- name: contextWithAnnotation :many
+-- param: limit Int32
 SELECT id FROM book ORDER BY id LIMIT ?;

@@ -11,5 +11,5 @@ WHERE id = :id;
 SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author;
 
 -- name: pagesOrNull :many
--- The result was never NULL, so the parameter stays required.
+-- A parameter that can be NULL makes this result optional.
 SELECT :pages AS pages FROM book WHERE id = 1 AND pages IS DISTINCT FROM :pages;

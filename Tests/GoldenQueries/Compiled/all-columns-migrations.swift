@@ -1,0 +1,1 @@
+../Golden/all-columns/migrations.swift

@@ -1,0 +1,1 @@
+../Golden/insert-returning/migrations.swift

@@ -1,0 +1,1 @@
+../Golden/sqlc/migrations.swift
