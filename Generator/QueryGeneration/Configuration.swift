@@ -2,7 +2,6 @@
 ///
 /// Each line is a setting, and `#` starts a comment:
 /// ```
-/// defaults: 5
 /// access: public
 /// import: Money
 /// type: DATETIME Date unix-seconds
@@ -58,12 +57,6 @@ struct Configuration {
     private(set) var functions: [(function: DeclaredFunction, offset: Int)] = []
     private(set) var collations: [String] = []
     private(set) var extensions: [SourceFile.Word] = []
-    /// The value of the line `defaults:`, or `nil` if there is none.
-    private(set) var defaults: Defaults?
-    private var hasRowsLine = false
-
-    /// Whether all rows with types of the application get conditional conformances.
-    var hasConformingRows: Bool { self.hasRowsLine || self.defaults ?? .first != .first }
 
     private static let accessLevels = ["internal", "package", "public"]
 
@@ -103,13 +96,15 @@ struct Configuration {
         let name = key.text.hasSuffix(":") ? String(key.text.dropLast()) : key.text
         let values = words.map(\.text)
         switch (name, values.count) {
-        case ("defaults", 1):
-            guard let defaults = Defaults(rawValue: values[0]) else {
-                let known = Defaults.allCases.map(\.rawValue).joined(separator: ", ")
-                throw Mistake(words[1].offset, "expected one of \(known); other defaults need a newer swift-dqlite")
+        case ("defaults", 1...):
+            // 5 names the only rules. The others would silently give a program other types than it was written for.
+            guard values == ["5"] else {
+                throw Mistake(
+                    words[1].offset,
+                    "these rules do not exist; remove this line, and follow \"Typed queries without `defaults: 5`\" "
+                        + "in docs/upgrading.md, above all for DATE columns")
             }
-            self.defaults = defaults
-            return name
+            return nil
         case ("access", 1):
             guard Self.accessLevels.contains(values[0]) else {
                 throw Mistake(words[1].offset, "expected internal, package, or public")
@@ -118,9 +113,6 @@ struct Configuration {
             return name
         case ("import", 1) where values[0].split(separator: ".").allSatisfy { SwiftName.isIdentifier(String($0)) }:
             self.imports.append(values[0])
-            return nil
-        case ("rows", 1) where values[0] == "conforming":
-            self.hasRowsLine = true
             return nil
         case ("type", 2...) where TypeSpelling.joinedInBrackets(words).count > 1:
             return "type " + (try self.addType(TypeSpelling.joinedInBrackets(words)))
@@ -204,7 +196,7 @@ struct Configuration {
     }
 
     private static let examples = [
-        "access": "public", "defaults": "5", "import": "MODULE", "rows": "conforming",
+        "access": "public", "import": "MODULE",
         "type": "DECLARED_TYPE SWIFT_TYPE", "table": "TABLE SWIFT_TYPE", "dropped": "TRIGGER_OR_INDEX",
         "column": "TABLE.COLUMN SWIFT_TYPE", "id": "TABLE.COLUMN SWIFT_TYPE", "enum": "TABLE.COLUMN SWIFT_TYPE",
         "function": "NAME(TYPE, …) TYPE", "aggregate": "NAME(TYPE, …) TYPE", "collation": "NAME", "extension": "PATH",

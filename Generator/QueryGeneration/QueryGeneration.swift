@@ -56,22 +56,22 @@ package struct QueryGeneration: Sendable {
         // This replaces functions that migrations may call.
         FunctionCall.declareVariadic(in: database)
         do throws(SQLError) {
-            var schema = try Schema(database, types: TypeMap(settings.types, settings.defaults ?? .first))
+            var schema = try Schema(database, types: TypeMap(settings.types))
             schema.functions = settings.functions.map(\.function)
             let enums = try schema.apply(settings, database, &self.log)
             schema.checkGeneratedAmounts(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
             guard !self.log.hasErrors else { return }
             self.columns = schema.columns
-            let analyzer = try QueryAnalyzer(database: database, schema: schema, settings.defaults ?? .first, settings)
-            var tables: TableRows? = TableRows(settings, analyzer, &self.log)
+            let analyzer = try QueryAnalyzer(database: database, schema: schema, settings)
+            var tables = TableRows(settings, analyzer, &self.log)
             self.generate(queries, settings, analyzer, &tables)
-            var file = SwiftFile(source: "Migrations", settings, types: tables?.typeNames ?? [])
+            var file = SwiftFile(source: "Migrations", settings, types: tables.typeNames)
             MigrationCode(
                 migrations: runner.migrations, schema: schema, enums: enums, declarations: declarations.expressions,
                 access: settings.access
             ).write(&file)
-            for row in tables?.code ?? [] { row.write(&file) }
+            for row in tables.code { row.write(&file) }
             self.files.append(File(name: Self.outputName("Migrations"), text: file.text))
         } catch {
             self.log.error(migrations.last ?? SourceFile(path: "Migrations", bytes: []), 0, error.message)
@@ -98,9 +98,8 @@ package struct QueryGeneration: Sendable {
     }
 
     private mutating func generate(
-        _ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer, _ tables: inout TableRows?
+        _ files: [SourceFile], _ settings: Configuration, _ analyzer: QueryAnalyzer, _ tables: inout TableRows
     ) {
-        var advice = DefaultsAdvice(settings, analyzer)
         var names: [String: String] = [:]
         var rows = SharedRows()
         var children = ChildrenCheck(analyzer.indexed, settings)
@@ -126,13 +125,12 @@ package struct QueryGeneration: Sendable {
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
                     var (function, flow) = try analyzer.analyze(query, &self.log)
-                    advice.check(function, of: query, &self.log)
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
                     if let type = query.rowType, needed.contains(type.text) {
                         throw Mistake(type.offset, "the generated code needs the type \(type.text); rename the row")
                     }
-                    try tables?.apply(to: &function, of: query, flow)
+                    try tables.apply(to: &function, of: query, flow)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
                     children.add(function, of: query, flow)
@@ -143,7 +141,7 @@ package struct QueryGeneration: Sendable {
             }
             outputs.append((file, functions))
         }
-        self.incompleteChildren = children.findings(tables: tables?.structs ?? [], &self.log)
+        self.incompleteChildren = children.findings(tables: tables.structs, &self.log)
         self.files += outputs.map { file, functions in
             File(
                 name: Self.outputName(file.qualifiedName),
@@ -158,14 +156,14 @@ package struct QueryGeneration: Sendable {
         for function in functions { RowCode(function, settings)?.write(&file) }
         guard !functions.isEmpty else { return file.text }
         file.line()
-        file.block("\(file.isolation)extension DqliteQueryable") { file in
+        file.block("nonisolated extension DqliteQueryable") { file in
             for (index, function) in functions.enumerated() {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).write(&file)
             }
         }
         file.line()
-        file.block("\(file.isolation)extension DqliteBatch") { file in
+        file.block("nonisolated extension DqliteBatch") { file in
             for (index, function) in functions.enumerated() {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).writeForBatch(&file)

@@ -38,11 +38,11 @@ import Testing
         "UPDATE t SET a = a + :x, n = :x RETURNING id",
     ]
 
-    private func generate(_ sql: String, _ type: String = "DqliteMoney", defaults: Int = 4) -> (
+    private func generate(_ sql: String, _ type: String = "DqliteMoney") -> (
         code: String, messages: [String]
     ) {
         SampleSchema.generate(
-            sql, settings: "defaults: \(defaults)\ncolumn: t.a \(type)\ncolumn: t.b \(type)", schema: Self.schema)
+            sql, settings: "column: t.a \(type)\ncolumn: t.b \(type)", schema: Self.schema)
     }
 
     @Test(arguments: sums)
@@ -59,11 +59,8 @@ import Testing
 
     @Test(arguments: sums + unclear)
     func numberNeverBecomesADecimal(_ sql: String) {
-        let (code, messages): (String, [String]) = self.generate(sql, "Decimal cents", defaults: 3)
-        #expect(code.contains("x: Int") || code.contains("x: Double"))
-        #expect(messages.map { $0.contains("x Decimal cents\" for an amount") } == [true])
-        #expect(
-            self.generate(sql, "Decimal cents").messages == messages.map { $0.replacing("warning:", with: "error:") })
+        let messages: [String] = self.generate(sql, "Decimal cents").messages
+        #expect(messages.map { $0.contains("error:") && $0.contains("x Decimal cents\" for an amount") } == [true])
     }
 
     @Test(arguments: [
@@ -82,7 +79,7 @@ import Testing
     func storedColumnFromCentsNeedsASetting(_ expression: String, _ isAmount: Bool) {
         func messages(_ line: String) -> [String] {
             SampleSchema.generate(
-                "SELECT * FROM t WHERE x > :x", settings: "defaults: 4\ncolumn: t.a DqliteMoney\n" + line,
+                "SELECT * FROM t WHERE x > :x", settings: "column: t.a DqliteMoney\n" + line,
                 schema: "CREATE TABLE t (a INTEGER, n INTEGER, x INTEGER AS (\(expression)) STORED)"
             ).messages
         }
@@ -92,7 +89,7 @@ import Testing
 
     @Test func virtualColumnHasTheTypeOfItsSetting() {
         let (code, messages): (String, [String]) = SampleSchema.generate(
-            "SELECT n, x FROM t", settings: "defaults: 4\ntype: MONEY DqliteMoney",
+            "SELECT n, x FROM t", settings: "type: MONEY DqliteMoney",
             schema: "CREATE TABLE t (a MONEY, n INTEGER, x MONEY AS (a * n))")
         #expect(code.contains("x: DqliteMoney?") && messages == [], "\(messages)")
     }

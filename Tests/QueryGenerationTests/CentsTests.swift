@@ -5,7 +5,7 @@ import Testing
 @Suite(.exclusive) struct CentsTests {
     private func messages(_ sql: String) -> [String] {
         SampleSchema.generate(
-            sql, settings: "defaults: 2\ncolumn: bill.due Decimal cents\ncolumn: bill.rate Decimal",
+            sql, settings: "column: bill.due Decimal cents\ncolumn: bill.rate Decimal",
             schema: "CREATE TABLE bill (id INTEGER PRIMARY KEY, due INTEGER NOT NULL, rate TEXT NOT NULL)"
         ).messages
     }

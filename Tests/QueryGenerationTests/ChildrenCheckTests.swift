@@ -46,7 +46,7 @@ import Testing
             -- row: Part
             SELECT price, paid_at FROM line
             """
-        let messages = SampleSchema.generate(sql, settings: "defaults: 5", schema: Self.schema).messages
+        let messages = SampleSchema.generate(sql, schema: Self.schema).messages
         let keys = messages.map { $0.firstMatch(of: /warning: .* lacks the key '(\w+)'/).map { String($0.1) } }
         #expect(keys == missing, "\(messages)")
     }

@@ -15,7 +15,7 @@ import Testing
         CREATE VIRTUAL TABLE page USING fts5 (book, text);
         """
 
-    private func messages(_ sql: String, _ settings: String = "defaults: 2") -> [String] {
+    private func messages(_ sql: String, _ settings: String = "") -> [String] {
         SampleSchema.generate(sql, settings: settings, schema: Self.schema).messages
     }
 
@@ -43,8 +43,6 @@ import Testing
     func constantComparisonIsRejected(_ sql: String) {
         let messages = self.messages(sql)
         #expect(messages.map { $0.contains("error: SQLite compares") } == [true], "\(messages)")
-        // Older programs still build.
-        #expect(self.messages(sql, "defaults: 1") == messages.map { $0.replacing("error:", with: "warning:") })
     }
 
     @Test(arguments: [
@@ -74,11 +72,10 @@ import Testing
 
     @Test(arguments: ["String", "DqliteValue", "Own"])
     func settingDecidesWhatAColumnContains(_ type: String) {
-        #expect(self.messages("SELECT id FROM e WHERE hash IN (:x, 'a')", "defaults: 2\ncolumn: e.hash \(type)") == [])
+        #expect(self.messages("SELECT id FROM e WHERE hash IN (:x, 'a')", "column: e.hash \(type)") == [])
     }
 
     private static let forms = """
-        defaults: 2
         column: m.amount Decimal
         column: m.fee Decimal
         column: m.d Decimal

@@ -34,7 +34,7 @@ import Testing
         ("product(id)", "Double"),
     ])
     func resultHasDeclaredType(_ expression: String, _ type: String) {
-        let (code, messages) = self.generate("SELECT 1 AS one, \(expression) AS value FROM t;", settings: "defaults: 3")
+        let (code, messages) = self.generate("SELECT 1 AS one, \(expression) AS value FROM t;")
         #expect(messages == "" && code.contains(" value: \(type)\n"), "\(messages)\(code)")
     }
 

@@ -20,8 +20,7 @@ import Testing
     private func generate(_ sql: String) -> (code: String, messages: [String]) {
         let result = QueryGeneration(
             migrations: [SourceFile(path: "1_schema.sql", text: Self.schema)],
-            queries: [SourceFile(path: "query.sql", text: "-- name: run :many\n\(sql);\n")],
-            configuration: SourceFile(path: "queries.conf", text: "defaults: 5"))
+            queries: [SourceFile(path: "query.sql", text: "-- name: run :many\n\(sql);\n")])
         return (result.files.first?.text ?? "", result.diagnostics.map(\.description))
     }
 
@@ -39,11 +38,9 @@ import Testing
     ])
     func functionSendsOnlyTheTest(_ clause: String, _ set: String, _ unset: String) throws {
         let select = "SELECT id FROM book WHERE "
-        for defaults in [Defaults.first, .fifth] {
-            let function: QueryFunction = try SampleSchema().function(select + clause, defaults)
-            #expect(try self.text(function, isSet: true) == select + set)
-            #expect(try self.text(function, isSet: false) == select + unset)
-        }
+        let function: QueryFunction = try SampleSchema().function(select + clause)
+        #expect(try self.text(function, isSet: true) == select + set)
+        #expect(try self.text(function, isSet: false) == select + unset)
     }
 
     @Test(arguments: [
@@ -57,7 +54,7 @@ import Testing
     ])
     func otherShapesStay(_ clause: String) throws {
         let sql = "SELECT id FROM (SELECT id, author, id AS end FROM book) WHERE " + clause
-        #expect(try SampleSchema().function(sql, .fifth).parts.isEmpty)
+        #expect(try SampleSchema().function(sql).parts.isEmpty)
     }
 
     /// The last value says whether the function can omit the filter. SQLite rejects MATCH inside OR.
@@ -96,7 +93,7 @@ import Testing
         try sample.database.run("INSERT INTO f VALUES ('a b'), ('c')")
         var log = Diagnostics()
         let function: QueryFunction = try QueryAnalyzer(
-            database: sample.database, schema: Schema(sample.database, types: TypeMap()), .first
+            database: sample.database, schema: Schema(sample.database, types: TypeMap())
         )
         .function(for: sample.query("-- param: a DqliteValue\n" + sql), &log)
         return (sample, function)
@@ -113,7 +110,7 @@ import Testing
 
     @Test func resultCanBeNullWithoutItsList() throws {
         let sql = "SELECT parent FROM node WHERE (:a IS NULL OR parent IN (:a))"
-        #expect(try SampleSchema().function(sql, .fifth).columns[0].type.isOptional)
+        #expect(try SampleSchema().function(sql).columns[0].type.isOptional)
     }
 
     @Test func warningNamesTheFilterWithoutAnIndex() {
@@ -140,7 +137,7 @@ import Testing
         let filters = "(:author IS NULL OR author = :author) AND (:text IS NULL OR text LIKE :text)"
         var log = Diagnostics()
         let function: QueryFunction = try QueryAnalyzer(
-            database: database, schema: Schema(database, types: TypeMap()), .fifth
+            database: database, schema: Schema(database, types: TypeMap())
         )
         .function(for: SampleSchema().query(select.replacing("@", with: filters)), &log)
         try database.run(

@@ -26,7 +26,7 @@ import Testing
         let configuration = try? String(contentsOf: folder.appending(path: "queries.conf"), encoding: .utf8)
         let result = QueryGeneration(
             migrations: migrations, queries: query,
-            configuration: SourceFile(path: "queries.conf", text: (configuration ?? "") + "\ndefaults: 5"))
+            configuration: configuration.map { SourceFile(path: "queries.conf", text: $0) })
 
         let messages = result.diagnostics.map { "\($0)\n" }.joined()
         try Self.expect(messages, in: folder.appending(path: "messages.txt"))

@@ -25,7 +25,7 @@ import Testing
         func code(_ schema: String, _ line: String) -> [String] {
             let result = QueryGeneration(
                 migrations: [SourceFile(path: "1_schema.sql", text: schema)], queries: [SampleSchema.file(sql)],
-                configuration: SourceFile(path: "queries.conf", text: "defaults: 5\n" + line))
+                configuration: SourceFile(path: "queries.conf", text: line))
             #expect(result.diagnostics == [])
             return result.files.map { String($0.text.split(separator: "schema: DqliteSchema(").last ?? "") }
         }
@@ -49,7 +49,7 @@ import Testing
         ] as [(String, String, String?)])
     func mistakeIsNamed(_ column: String, _ sql: String, _ message: String?) {
         let messages: [String] = SampleSchema.generate(
-            sql, settings: "defaults: 5\nignored: " + column, schema: Self.schema
+            sql, settings: "ignored: " + column, schema: Self.schema
         ).messages
         #expect(messages.map { $0.contains(message ?? "") } == (message == nil ? [] : [true]), "\(messages)")
     }

@@ -208,7 +208,7 @@ import Testing
         let result = QueryGeneration(
             migrations: ([Self.schema] + migrations).enumerated().map { SourceFile(path: "\($0 + 1)_m.sql", text: $1) },
             queries: [SampleSchema.file(sql)],
-            configuration: SourceFile(path: "queries.conf", text: "defaults: 5\n" + lines))
+            configuration: SourceFile(path: "queries.conf", text: lines))
         try #require(!result.hasErrors, "\(result.diagnostics)")
         return result
     }
@@ -360,7 +360,7 @@ import Testing
             self.release(migrations, Self.insert, lines), against: self.release([], Self.insert))
         #expect(
             check.log.list.map { "\($0.path):\($0.line) \($0.severity)" } == [
-                "4_m.sql:1 error", "queries.conf:3 warning",
+                "4_m.sql:1 error", "queries.conf:2 warning",
             ])
     }
 

@@ -39,7 +39,7 @@ import Testing
         #expect(self.generate("SELECT id FROM t;", settings: "enum: t.closed State").messages == "")
     }
 
-    @Test(arguments: ["Migrations", "Date"])
+    @Test(arguments: ["Migrations", "DqliteDay"])
     func rowCannotHideTypeThatCodeNeeds(_ name: String) {
         #expect(self.generate("-- row: \(name)\nSELECT id, day FROM p;").messages.contains("query.sql:3:"))
     }

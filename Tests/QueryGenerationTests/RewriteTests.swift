@@ -31,13 +31,11 @@ import Testing
     ])
     func functionReturnsTheRowsOfItsStatement(_ sql: String) throws {
         let sample = try SampleSchema()
-        for defaults in Defaults.allCases {
-            guard case .text(let text, _) = try sample.function(sql, defaults).pieces[0] else {
-                throw Mistake(0, "the function has no text")
-            }
-            let (found, expected) = (try sample.rows(text), try sample.rows(sql))
-            #expect(found == expected && !expected.isEmpty && !text.contains("*"), "\(text)")
+        guard case .text(let text, _) = try sample.function(sql).pieces[0] else {
+            throw Mistake(0, "the function has no text")
         }
+        let (found, expected) = (try sample.rows(text), try sample.rows(sql))
+        #expect(found == expected && !expected.isEmpty && !text.contains("*"), "\(text)")
     }
 
     @Test(
@@ -47,7 +45,7 @@ import Testing
         var (database, log): (Database, Diagnostics) = (Database(), Diagnostics())
         try database.run("CREATE TABLE a (id INTEGER, [\(name)] TEXT)")
         let function: QueryFunction = try QueryAnalyzer(
-            database: database, schema: Schema(database, types: TypeMap()), .fifth
+            database: database, schema: Schema(database, types: TypeMap())
         )
         .function(for: SampleSchema().query(sql.replacing("@", with: name)), &log)
         let sent: String = try #require(RewriteCheck.sent(function.pieces)).numbered()

@@ -20,8 +20,7 @@ import Testing
     private func code(_ schema: String, _ sql: String) throws -> String {
         let result = QueryGeneration(
             migrations: [SourceFile(path: "1_schema.sql", text: schema)],
-            queries: [SourceFile(path: "query.sql", text: "-- name: run :exec\n-- values: many\n\(sql);\n")],
-            configuration: SourceFile(path: "queries.conf", text: "defaults: 5"))
+            queries: [SourceFile(path: "query.sql", text: "-- name: run :exec\n-- values: many\n\(sql);\n")])
         let code = result.files.first { $0.name == QueryGeneration.outputName("query") }
         return try #require(code?.text, "\(result.diagnostics)")
     }

@@ -39,7 +39,7 @@ struct SampleSchema {
 
     /// Runs the whole generator.
     static func generate(
-        _ sql: String, settings: String = "defaults: 2", schema: String = Self.definitions
+        _ sql: String, settings: String = "", schema: String = Self.definitions
     ) -> (code: String, messages: [String]) {
         let result = QueryGeneration(
             migrations: [SourceFile(path: "1_schema.sql", text: schema)], queries: [self.file(sql)],
@@ -52,15 +52,15 @@ struct SampleSchema {
         return try #require(parser.parse(&diagnostics).first)
     }
 
-    func function(_ sql: String, _ defaults: Defaults = .second) throws -> QueryFunction {
+    func function(_ sql: String) throws -> QueryFunction {
         var diagnostics = Diagnostics()
-        return try QueryAnalyzer(database: self.database, schema: self.schema, defaults)
+        return try QueryAnalyzer(database: self.database, schema: self.schema)
             .function(for: try self.query(sql), &diagnostics)
     }
 
     /// Returns the parameters and the columns of a function, as in `(id: Int) title: String`.
-    func signature(_ sql: String, _ defaults: Defaults = .second) throws -> String {
-        let function = try self.function(sql, defaults)
+    func signature(_ sql: String) throws -> String {
+        let function = try self.function(sql)
         let parameters = function.parameters.map { "\($0.name): \($0.type.spelled)" }.joined(separator: ", ")
         return "(\(parameters)) " + function.columns.map { "\($0.name): \($0.type.spelled)" }.joined(separator: ", ")
     }

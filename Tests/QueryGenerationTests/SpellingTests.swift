@@ -211,14 +211,14 @@ private struct Items {
             """
         var (diagnostics, random) = (Diagnostics(), SeededRandom(seed: 1))
         let settings = Configuration(
-            SourceFile(path: "queries.conf", text: "defaults: 3\ntype: MONEY_TEXT Decimal\ncollation: decimal"),
+            SourceFile(path: "queries.conf", text: "type: MONEY_TEXT Decimal\ncollation: decimal"),
             &diagnostics)
         let plain = Database()
         plain.define(settings, &diagnostics)
         FunctionCall.declareVariadic(in: plain)
         for sql in schema.split(separator: ";") { try plain.run(String(sql)) }
         let analyzer = try QueryAnalyzer(
-            database: plain, schema: Schema(plain, types: TypeMap(settings.types)), .third, settings)
+            database: plain, schema: Schema(plain, types: TypeMap(settings.types)), settings)
 
         // Text and numbers have different orders for these.
         let prices = ["5", "7", "9.5", "10", "10", "25", "100", "-3", "-20.25", "0", "0.5", "9.5"].shuffled(

@@ -3,7 +3,7 @@ import Testing
 
 @testable import QueryGeneration
 
-/// With `defaults: 4`, the statements that return a whole table share its struct.
+/// The statements that return a whole table share its struct.
 @Suite(.exclusive) struct TableRowTests {
     private static let schema = """
         CREATE TABLE task (id INTEGER PRIMARY KEY, name TEXT NOT NULL, due DATE);
@@ -45,7 +45,7 @@ import Testing
         ("load: LoadRecord?", "SELECT id, sqlc.embed(load) FROM task LEFT JOIN load ON load.due = task.due"),
     ]
 
-    private func generate(_ sql: String, _ settings: String = "defaults: 4") -> (code: String, messages: [String]) {
+    private func generate(_ sql: String, _ settings: String = "") -> (code: String, messages: [String]) {
         SampleSchema.generate(sql, settings: settings, schema: Self.schema)
     }
 
@@ -63,37 +63,33 @@ import Testing
 
     @Test func viewWithAnAnnotatedAmountHasAStruct() {
         let code: String = SampleSchema.generate(
-            "-- column: total DqliteMoney\nSELECT * FROM bill", settings: "defaults: 4\ntype: MONEY DqliteMoney",
+            "-- column: total DqliteMoney\nSELECT * FROM bill", settings: "type: MONEY DqliteMoney",
             schema: "CREATE TABLE t (a MONEY, n INTEGER); CREATE VIEW bill AS SELECT n, a * n AS total FROM t"
         ).code
         #expect(code.contains("Sequence<BillRecord>"))
     }
 
-    @Test func lowerDefaultsKeepTheirTypes() {
-        let code: String = self.generate("SELECT * FROM task", "defaults: 3").code
-        #expect(code.contains("struct RunRow") && code.contains("var due: Date?"))
+    @Test func dateColumnIsADayUnlessALineSaysOtherwise() {
         #expect(self.generate("SELECT due FROM task").code.contains("Sequence<DqliteDay?>"))
-        #expect(self.generate("SELECT due FROM task", "defaults: 4\ntype: DATE Date").code.contains("Sequence<Date?>"))
+        #expect(self.generate("SELECT due FROM task", "type: DATE Date").code.contains("Sequence<Date?>"))
     }
 
     @Test(arguments: [("String", "error:"), ("Error", "warning:"), ("Data", "warning:"), ("Task", "warning:")])
     func nameOfASwiftTypeIsReported(_ name: String, _ severity: String) {
-        let messages: [String] = self.generate("SELECT * FROM box", "defaults: 4\ntable: box " + name).messages
+        let messages: [String] = self.generate("SELECT * FROM box", "table: box " + name).messages
         #expect(messages.map { $0.contains(severity) && $0.contains(name) } == [true], "\(messages)")
     }
 
     @Test func settingRulesOutNull() {
-        let (sql, line): (String, String) = ("SELECT key FROM data", "\ncolumn: data.key String!")
-        #expect(self.generate(sql, "defaults: 4" + line).code.contains("Sequence<String>"))
-        let (code, messages): (String, [String]) = self.generate(sql, "defaults: 3" + line)
-        #expect(code.contains("Sequence<String?>") && messages.joined().contains("warning: the ! has no effect"))
+        #expect(self.generate("SELECT key FROM data").code.contains("Sequence<String?>"))
+        #expect(self.generate("SELECT key FROM data", "column: data.key String!").code.contains("Sequence<String>"))
     }
 
     @Test(arguments: [
-        ("defaults: 3\ntable: task Job", "needs \"defaults: 4\""), ("defaults: 4\ntable: tsk Job", "no such table"),
-        ("defaults: 4\ntable: task DataRecord", "also another type"),
-        ("defaults: 4\ntable: task RunRow", "also another type"),
-        ("defaults: 4\ntable: task String", "also another type"),
+        ("table: tsk Job", "no such table"),
+        ("table: task DataRecord", "also another type"),
+        ("table: task RunRow", "also another type"),
+        ("table: task String", "also another type"),
     ])
     func wrongNameIsRejected(_ settings: String, _ message: String) {
         let messages: [String] = self.generate("SELECT sqlc.embed(task), sqlc.embed(data) FROM task, data", settings)

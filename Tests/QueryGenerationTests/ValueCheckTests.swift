@@ -14,7 +14,6 @@ import Testing
         CREATE TABLE k (at DATETIME NOT NULL PRIMARY KEY, level INTEGER CHECK (level IN (-1, 2)))
         """
     private static let settings = """
-        type: DATE DqliteDay
         column: t.iso Date iso8601
         column: t.ms Date unix-milliseconds
         column: t.s Date unix-seconds
@@ -25,8 +24,8 @@ import Testing
         enum: k.level Level low high
         """
 
-    private func generate(_ sql: String, defaults: Int) -> (code: String, messages: [String]) {
-        SampleSchema.generate(sql, settings: "defaults: \(defaults)\n" + Self.settings, schema: Self.schema)
+    private func generate(_ sql: String) -> (code: String, messages: [String]) {
+        SampleSchema.generate(sql, settings: Self.settings, schema: Self.schema)
     }
 
     private static let mistakes: [(String, String)] = [
@@ -88,10 +87,12 @@ import Testing
 
     @Test(arguments: mistakes)
     func mistakeCausesOneWarningThatALineAccepts(_ kind: String, _ sql: String) {
-        let (code, messages): (String, [String]) = self.generate(sql, defaults: 3)
+        let messages: [String] = self.generate(sql).messages
+        let severity = kind == "null" ? "error:" : "warning:"
         #expect(
-            messages.map { $0.contains("warning:") && $0.hasSuffix("\"-- accept: \(kind)\"") } == [true], "\(messages)")
-        #expect(self.generate("-- accept: \(kind)\n" + sql, defaults: 3) == (code, []))
+            messages.map { $0.contains(severity) && $0.hasSuffix("\"-- accept: \(kind)\"") } == [true], "\(messages)")
+        let accepted = self.generate("-- accept: \(kind)\n" + sql)
+        #expect(accepted.messages == [] && accepted.code.contains("func run("))
     }
 
     @Test(arguments: [
@@ -127,30 +128,30 @@ import Testing
         "-- param: more Int\nSELECT info ->> 'visits' + :more FROM t WHERE info ->> 'name' = :name",
         "SELECT id FROM t WHERE n ORDER BY CASE :sort WHEN 'n' THEN n END, n = :n LIMIT :a, :b",
     ])
-    func rightStatementIsSilent(_ sql: String) { #expect(self.generate(sql, defaults: 4).messages == []) }
+    func rightStatementIsSilent(_ sql: String) { #expect(self.generate(sql).messages == []) }
 
     @Test(arguments: [("19.99", "1999 for"), ("price + 0.5", "1999 for"), ("19.99 * n", "convert whole units")])
     func adviceForWholeUnitsConvertsThem(_ value: String, _ advice: String) {
-        let messages: [String] = self.generate("UPDATE t SET price = \(value) RETURNING id", defaults: 4).messages
+        let messages: [String] = self.generate("UPDATE t SET price = \(value) RETURNING id").messages
         #expect(messages.map { $0.contains(advice) } == [true], "\(messages)")
     }
 
     @Test(arguments: [("DECIMAL(10, 2)", 1), ("numeric", 1), ("DECIMAL(10,0)", 0), ("NUMERIC(12)", 0), ("BIGINT", 0)])
     func centsInAColumnWithDecimalsCauseAWarning(_ type: String, _ count: Int) {
         let messages: [String] = SampleSchema.generate(
-            "SELECT a FROM t", settings: "defaults: 5\ncolumn: t.a DqliteMoney", schema: "CREATE TABLE t (a \(type))"
+            "SELECT a FROM t", settings: "column: t.a DqliteMoney", schema: "CREATE TABLE t (a \(type))"
         ).messages
         #expect(messages.count == count && messages.allSatisfy { $0.contains("read as 20 cents") }, "\(messages)")
     }
 
-    @Test func missingValueIsAnErrorWithTheFourthDefaults() {
-        let messages: [String] = self.generate("-- accept: form\nINSERT INTO t DEFAULT VALUES RETURNING *", defaults: 4)
+    @Test func lineAcceptsOnlyItsKind() {
+        let messages: [String] = self.generate("-- accept: form\nINSERT INTO t DEFAULT VALUES RETURNING *")
             .messages
         #expect(messages.map { $0.contains("error: t.n is NOT NULL") } == [true], "\(messages)")
     }
 
     @Test func otherCommentWithAcceptStaysDocumentation() {
-        #expect(self.generate("-- accept: an offer\nSELECT 1", defaults: 3).code.contains("/// accept: an offer"))
+        #expect(self.generate("-- accept: an offer\nSELECT 1").code.contains("/// accept: an offer"))
     }
 
     /// SQLite itself shows whether a comparison tells five minutes ago from five minutes ahead.
@@ -167,7 +168,7 @@ import Testing
                             + clock.replacing("@", with: "'2030-06-01 12:00'"))
                 }
                 let sql: String = "SELECT id FROM t WHERE \(column) > " + clock.replacing("@", with: "'now'")
-                #expect(self.generate(sql, defaults: 3).messages.isEmpty == (results == ["0", "1"]), "\(sql)")
+                #expect(self.generate(sql).messages.isEmpty == (results == ["0", "1"]), "\(sql)")
             }
         }
     }

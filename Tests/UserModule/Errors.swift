@@ -72,7 +72,7 @@ func olderNameInWrite(of id: Int, in database: DqliteClient) async throws -> Str
 }
 
 extension DqliteQueryable {
-    /// This is the code of `itemName` below `defaults: 5`.
+    /// This is the code of `itemName` with a typed error.
     func olderItemName(
         id: Int, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) -> String? {

@@ -38,7 +38,7 @@ extension Value {
 
 /// How the values that a statement stores, compares, and returns follow from its columns, parameters, and constants.
 ///
-/// A separate run of the interpreter records this, so that it cannot change the types of released defaults.
+/// A separate run of the interpreter records this, so that it cannot change the inferred types.
 final class DataFlow {
     struct Comparison {
         var sides: [Value]

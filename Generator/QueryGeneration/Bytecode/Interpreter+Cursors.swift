@@ -14,7 +14,7 @@ extension Interpreter {
             state.cursors[p1].canBeOnNullRow = true
         case .column, .vColumn:
             let value = self.column(p2, of: p1, state)
-            if self.defaults != .first, self.hasNoRows(p1, state) { return nil }
+            if self.hasNoRows(p1, state) { return nil }
             self.write(p3, self.traced(value, on: state.cursors[p1]), &state)
         case .rowid, .idxRowid: self.write(p2, self.rowID(of: p1, state), &state)
         case .makeRecord:
@@ -145,7 +145,7 @@ extension Interpreter {
     private func field(_ value: Value) -> Relation.Field {
         Relation.Field(
             classes: value.classes, origin: value.origin, parameters: self.parameters(in: value),
-            record: self.defaults == .first ? -1 : value.record, isJSON: value.isJSON,
+            record: value.record, isJSON: value.isJSON,
             isComputed: value.writer >= 0
                 && [.add, .subtract, .multiply, .divide].contains(self.program[Int(value.writer)].opcode),
             sources: value.sources)
@@ -264,11 +264,7 @@ extension Interpreter {
         self.move(instruction.p1, &state)
         guard case .relation(let target) = self.contents[instruction.p1], target > 0 else { return }
         if self.relations[target].isTemporary {
-            if self.defaults == .first {
-                if record == 0, row.source != 0 { self.hasLostRows = true }
-            } else if self.relations[record].isOpen {
-                self.open(target)
-            }
+            if self.relations[record].isOpen { self.open(target) }
             return self.grow(target, with: fields)
         }
         let columns = self.relations[target].fields
@@ -349,7 +345,7 @@ extension Interpreter {
     /// Returns the virtual table that an instruction opens or changes.
     func virtualTable(_ instruction: Instruction) -> Relation? {
         guard var table = self.schema.virtualTables[instruction.p4] else { return nil }
-        guard self.defaults != .first, table.module == "fts3" || table.module == "fts4" else { return table }
+        guard table.module == "fts3" || table.module == "fts4" else { return table }
         for (index, field) in table.fields.enumerated() {
             // This name of the rowid has no declared type, so the schema takes it for text.
             guard let column = field.origin.column.map({ self.schema.columns[$0] }), column.name == "docid",
@@ -371,7 +367,7 @@ extension Interpreter {
         for index in 0..<constant(instruction.p3 + 1) {
             // MATCH and the functions for JSON expect text.
             var use = Use(strength: .operand, classes: .text)
-            switch self.defaults == .first ? nil : table.module {
+            switch table.module {
             case "rtree", "rtree_i32":
                 // The plan is empty for a search by ID. Otherwise, it has an operator and a digit for each argument.
                 let column = 2 * index + 1 < plan.count ? Int(plan[2 * index + 1]) - Int(UInt8(ascii: "0")) + 1 : 0

@@ -31,7 +31,6 @@ final class Interpreter {
 
     let program: [Instruction]
     let schema: Schema
-    let defaults: Defaults
     /// The possible values of the parameters. Indexes start at one.
     let parameters: [Relation.Field]
 
@@ -67,8 +66,6 @@ final class Interpreter {
     var remainingSteps = 60_000
     /// Whether the program did something that the analysis does not support.
     var hasFailed = false
-    /// Whether the first defaults took rows from a sorter for NULL, so that ``columns`` can lack possible values.
-    var hasLostRows = false
 
     /// The possible values of the result's columns.
     var columns: [Relation.Field] = []
@@ -83,8 +80,7 @@ final class Interpreter {
     /// The record of ``trace()``, or `nil` in other runs.
     var flow: DataFlow?
 
-    init(_ program: [Instruction], _ schema: Schema, _ defaults: Defaults, parameters: [Relation.Field]) {
-        self.defaults = defaults
+    init(_ program: [Instruction], _ schema: Schema, parameters: [Relation.Field]) {
         self.program = program
         self.schema = schema
         self.parameters = parameters

@@ -8,8 +8,6 @@ struct StatementAnalysis {
         /// Whether the parameter is stored, all columns that receive it can be NULL, and it is compared with columns
         /// only by IS and IS NOT.
         var isNullable = false
-        /// The same, but `false` for a UNIQUE column, as in the first release.
-        var wasNullable = false
         /// The types that the parameter's uses require, with their columns, if the types contradict each other.
         var conflict: [String] = []
     }
@@ -22,13 +20,9 @@ struct StatementAnalysis {
     }
 
     private var program: [Instruction]?
-    /// The program with the instructions for AUTOINCREMENT, or `nil` if it has none.
-    private var completeProgram: [Instruction]?
     private let schema: Schema
-    private let defaults: Defaults
 
-    init(_ sql: String, in database: Database, _ schema: Schema, _ defaults: Defaults) throws(SQLError) {
-        self.defaults = defaults
+    init(_ sql: String, in database: Database, _ schema: Schema) throws(SQLError) {
         self.program = try Instruction.program(of: sql, in: database)
         self.schema = schema
         guard var program = self.program else { return }
@@ -40,7 +34,6 @@ struct StatementAnalysis {
         ]
         for start in program.indices where program[start].p2 == schema.sequenceRoot {
             guard counters.contains(where: program[start...].lazy.map(\.opcode).starts(with:)) else { continue }
-            self.completeProgram = self.program
             for index in start..<program.count {
                 if program[index].opcode == .noop { break }
                 program[index].opcode = .noop
@@ -49,16 +42,8 @@ struct StatementAnalysis {
         self.program = program
     }
 
-    /// The analysis of the first release, which knew no types in tables with AUTOINCREMENT, or `nil` if it is the same.
-    var released: StatementAnalysis? {
-        guard self.defaults == .first, let program = self.completeProgram else { return nil }
-        var analysis = self
-        analysis.program = program
-        return analysis
-    }
-
     private func interpreter(_ program: [Instruction], _ parameters: [Relation.Field]) -> Interpreter {
-        Interpreter(program, self.schema, self.defaults, parameters: parameters)
+        Interpreter(program, self.schema, parameters: parameters)
     }
 
     /// Determines how the statement uses its parameters.
@@ -84,7 +69,6 @@ struct StatementAnalysis {
         let comparisons = uses.filter { $0.strength == .column && !$0.comparesNull }
         result.isNullable =
             !stores.isEmpty && stores.allSatisfy(\.classes.canBeNull) && comparisons.allSatisfy(\.checksUniqueness)
-        result.wasNullable = result.isNullable && comparisons.isEmpty
         var types: [SwiftType] = []
         var names: [String] = []
         for use in decisive {
@@ -129,27 +113,13 @@ struct StatementAnalysis {
         if let program = self.program {
             let interpreter = self.interpreter(program, parameters)
             if interpreter.run(), interpreter.columns.count == statement.columnCount {
-                let columns = interpreter.columns.enumerated().map { index, field in
+                return interpreter.columns.enumerated().map { index, field in
                     // If the analysis finds no possible row, use the declared type.
                     field.classes.isEmpty ? self.declared(index, statement) : self.column(field)
                 }
-                return interpreter.hasLostRows ? self.corrected(columns, program, parameters) : columns
             }
         }
         return (0..<statement.columnCount).map { self.declared($0, statement) }
-    }
-
-    /// Replaces those types of the first defaults that cannot decode all values of their columns.
-    private func corrected(_ columns: [Column], _ program: [Instruction], _ parameters: [Relation.Field]) -> [Column] {
-        let interpreter = Interpreter(program, self.schema, .second, parameters: parameters)
-        guard interpreter.run(), interpreter.columns.count == columns.count else { return columns }
-        return zip(columns, interpreter.columns).map { column, field in
-            // A Double also decodes an INTEGER.
-            let classes = column.type.classes == .real ? .number : column.type.classes
-            var corrected = field.classes.notNull.isSubset(of: classes) ? column : self.column(field)
-            corrected.canBeNull = column.canBeNull || field.classes.canBeNull
-            return corrected
-        }
     }
 
     /// Returns the indexes of the columns for which the bytecode can produce NULL.

@@ -47,20 +47,20 @@ struct Amounts {
 
     /// Gives the results that are amounts their type.
     ///
-    /// - Returns: A request for each missing annotation, and whether it concerns a `DqliteMoney`.
-    func complete(_ function: inout QueryFunction) -> [(mistake: Mistake, isMoney: Bool)] {
+    /// - Returns: A request for each missing annotation.
+    func complete(_ function: inout QueryFunction) -> [Mistake] {
         let sql: SQLText = self.statement.query.sql
         // Without the data flow, any number can depend on the cents that the statement names.
         let fallback: Unit? =
             self.statement.isKnown ? nil : self.namedColumn { $0.type.isCents }.map { .unclear(.column($0)) }
-        var requests: [(mistake: Mistake, isMoney: Bool)] = []
+        var requests: [Mistake] = []
         func request(_ kind: String, _ name: String, _ type: ValueType, _ cents: Source, at offset: Int) {
             let isMoney: Bool = self.isMoney(cents)
             let message: String =
                 "\(self.statement.name(of: cents)) contains cents, and the unit of \(name) is not known; write "
                 + "\"-- \(kind): \(name) \(isMoney ? SwiftType.money.name : "Decimal cents")\" for an amount, or "
                 + "\"-- \(kind): \(name) \(type.name)\" for the bare number"
-            requests.append((Mistake(offset, message), isMoney))
+            requests.append(Mistake(offset, message))
         }
         for (index, parameter) in function.parameters.enumerated()
         where !parameter.isAnnotated && self.statement.isNumber(parameter.type) {

@@ -72,7 +72,7 @@ struct ColumnEnum {
 
     func write(_ file: inout SwiftFile, _ access: String) {
         file.line()
-        let head = "\(access)\(file.isolation)enum \(self.name)"
+        let head = "\(access)nonisolated enum \(self.name)"
         file.block("\(head): \(self.rawType), CaseIterable, Codable, DqliteCodable") { file in
             for (name, value) in self.cases {
                 let isSame = value == "\"\(name)\""

@@ -3,31 +3,18 @@ extension FunctionCode {
     func writeForBatch(_ file: inout SwiftFile) {
         let counts = !self.function.isReadOnly && !self.function.changesView
         file.documentation(self.function.documentation)
-        self.writeForBatch(&file, changes: counts ? "Int? = nil" : nil)
-        for old in self.overloads where old.function.isInBatches {
-            self.deprecate(old, &file)
-            old.writeForBatch(&file, changes: self.function.isReadOnly ? nil : "Int? = nil")
-        }
-        guard self.function.changesView else { return }
-        file.line()
-        file.line("@available(*, deprecated, message: \"SQLite counts no changed rows for a view\")")
-        self.writeForBatch(&file, changes: "Int?")
-    }
-
-    /// - Parameter type: The type of the parameter `requiringChanges`, or `nil` to omit it.
-    private func writeForBatch(_ file: inout SwiftFile, changes type: String?) {
         let (changes, source, line) = (self.free("callChanges"), self.free("callFile"), self.free("callLine"))
         if !self.function.isReadOnly { file.line("@discardableResult") }
         file.line("\(self.settings.access)mutating func \(self.function.name)(")
         file.indented { file in
             if !self.signature.isEmpty { file.wrapped(self.signature, hasTrailingComma: true) }
-            if let type { file.line("requiringChanges \(changes): \(type),") }
+            if counts { file.line("requiringChanges \(changes): Int? = nil,") }
             file.line("file \(source): String = #fileID, line \(line): Int = #line")
         }
         file.block(") -> DqliteBatchStatement<\(self.batchResult)>") { file in
             let query = self.free("query")
             self.writeQuery(query, &file)
-            let requirement = type == nil ? "" : "requiringChanges: \(changes), "
+            let requirement = counts ? "requiringChanges: \(changes), " : ""
             file.line("return self.add(\(query), \(requirement)file: \(source), line: \(line))")
             file.indented { $0.line(".map { \(self.batchConversion) }") }
         }

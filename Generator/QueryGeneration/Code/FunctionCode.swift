@@ -5,39 +5,6 @@ struct FunctionCode {
     let function: QueryFunction
     let settings: Configuration
 
-    /// Writes the function. If earlier releases gave it other parameters, those forms follow as deprecated overloads.
-    func write(_ file: inout SwiftFile) {
-        file.documentation(self.function.documentation)
-        self.writeFunction(&file)
-        for old in self.overloads {
-            self.deprecate(old, &file)
-            old.writeFunction(&file)
-        }
-    }
-
-    /// The earlier forms that accept other arguments.
-    var overloads: [FunctionCode] {
-        var forms = [self]
-        for function in self.function.overloads {
-            let old = FunctionCode(function: function, settings: self.settings)
-            // A parameter that has become optional accepts the same arguments.
-            let isKnown = forms.contains { old.signature.elementsEqual($0.signature) { $0 == $1 || $0 + "?" == $1 } }
-            if !isKnown { forms.append(old) }
-        }
-        return Array(forms.dropFirst())
-    }
-
-    /// Writes the attributes of an overload.
-    func deprecate(_ old: FunctionCode, _ file: inout SwiftFile) {
-        let parameters = old.function.parameters
-        let changes = zip(parameters, self.function.parameters).filter { $0.name != $1.name || $0.type != $1.type }
-            .map { "\($0.name) is now \($1.name): \($1.type.spelled)" }
-        file.line()
-        file.line("@available(*, deprecated, message: \(SwiftFile.quoted(changes.joined(separator: "; "))))")
-        // A literal such as "text" fits both forms.
-        file.line("@_disfavoredOverload")
-    }
-
     private var parameters: [QueryFunction.Parameter] { self.function.parameters.sorted { $0.position < $1.position } }
     private var rowParameters: [QueryFunction.Parameter] { self.parameters.filter { $0.kind == .row } }
 
@@ -58,7 +25,8 @@ struct FunctionCode {
         return self.rowParameters.isEmpty ? values : ["_ \(self.free("rows")): [\(self.rowTuple)]"] + values
     }
 
-    private func writeFunction(_ file: inout SwiftFile) {
+    func write(_ file: inout SwiftFile) {
+        file.documentation(self.function.documentation)
         // The result of `:many` must be used, because only reading it reports a failure after the first rows.
         if !self.function.isReadOnly, self.function.command != .many, self.function.command != .exec {
             file.line("@discardableResult")
@@ -71,9 +39,8 @@ struct FunctionCode {
             file.line("options \(options): DqliteCallOptions = .defaults,")
             file.line("file \(source): String = #fileID, line \(line): Int = #line")
         }
-        // Swift 6.3 crashes on several ordinary ways to catch a typed error.
-        let effects: String = self.settings.defaults ?? .first >= .fifth ? "throws" : "throws(DqliteError)"
-        file.block(") async \(effects)\(result.isEmpty ? "" : " -> " + result)") { file in
+        // The error has no type, because Swift 6.3 crashes on several ordinary ways to catch a typed one.
+        file.block(") async throws\(result.isEmpty ? "" : " -> " + result)") { file in
             let query = self.free("query")
             self.writeQuery(query, &file)
             self.writeCall(query, "options: \(options), file: \(source), line: \(line)", &file)
@@ -146,7 +113,7 @@ struct FunctionCode {
             file.indented { self.write(part.pieces, isFirst: false, query, &$0) }
             file.block("} else") { $0.line("\(query).sql += \(SwiftFile.quoted(OptionalFilters.omitted))") }
         }
-        if self.function.isFinal, !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
+        if !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
         switch self.function.splitting {
         case .allowed: file.line("\(query).allowSplitting()")
         case .refused(let reason):

@@ -15,7 +15,7 @@ struct MigrationCode {
         let tables = self.schema.tables.filter { !$0.isView && !$0.isInternal && !$0.isVirtual }
         file.line()
         file.documentation(["The history of the database's schema."])
-        file.block("\(self.access)\(file.isolation)enum Migrations") { file in
+        file.block("\(self.access)nonisolated enum Migrations") { file in
             file.documentation(["All migrations. Apply them with `client.migrate(Migrations.all)`."])
             file.line("\(self.access)static let all = DqliteMigrations(")
             file.indented { file in

@@ -1,8 +1,7 @@
 /// Writes the struct for the rows of a statement or a table.
 ///
 /// The generator cannot know whether a type of the application is `Codable` or `Hashable`. A struct with such types is
-/// therefore generic over them, with conditional conformances, and the row is an alias. A conditional conformance
-/// conflicts with one that the application has written itself, so existing rows become generic only on request.
+/// therefore generic over them, with conditional conformances, and the row is an alias.
 struct RowCode {
     private let name: String
     /// The statement or the table, for the documentation.
@@ -43,11 +42,6 @@ struct RowCode {
         self.subject = subject
         self.settings = settings
         self.columns = columns
-        let ids = settings.columns.filter { $0.kind == .id }.map(\.type.name)
-        guard
-            settings.hasConformingRows
-                || self.columns.contains(where: { $0.type.form == .json || ids.contains($0.type.name) })
-        else { return }
         for index in self.columns.indices where !self.isKnown(self.columns[index].type) {
             var type = columns[index].table ?? columns[index].type
             type.isOptional = false
@@ -107,7 +101,7 @@ struct RowCode {
         for type in self.groups.map({ "\(generic).\(Self.type(ofGroup: $0))" }) + [generic] {
             for conformance in (self.isCodable ? ["Decodable", "Encodable"] : []) + ["Equatable", "Hashable"] {
                 let conditions = names.map { "\($0): \(conformance)" }.joined(separator: ", ")
-                file.line("\(file.isolation)extension \(type): \(conformance) where \(conditions) {}")
+                file.line("nonisolated extension \(type): \(conformance) where \(conditions) {}")
             }
         }
     }
@@ -117,7 +111,7 @@ struct RowCode {
         let condition: String = self.isKnown(id.type) ? "" : " where \(id.type.name): Hashable"
         if self.arguments.isEmpty { file.line() }
         file.line(
-            "\(file.isolation)extension \(self.name)\(self.arguments.isEmpty ? "" : "Of"): Identifiable\(condition) {}")
+            "nonisolated extension \(self.name)\(self.arguments.isEmpty ? "" : "Of"): Identifiable\(condition) {}")
     }
 
     private func writeStruct(_ head: String, group: String?, _ file: inout SwiftFile) {
@@ -134,7 +128,7 @@ struct RowCode {
                 properties.append((SwiftName.escaped(column.name), column.type.spelled, value ?? "row.decode()"))
             }
         }
-        file.block("\(self.access)\(file.isolation)struct \(head): \(self.conformances)") { file in
+        file.block("\(self.access)nonisolated struct \(head): \(self.conformances)") { file in
             for inner in group == nil ? self.groups : [] {
                 self.writeStruct(Self.type(ofGroup: inner), group: inner, &file)
                 file.line()

@@ -27,8 +27,7 @@ extension Schema {
 
     private func wrongCall(in sql: String, _ database: Database) -> (name: String, message: String)? {
         do throws(SQLError) {
-            return try StatementAnalysis(sql, in: database, self, .second).wrongCall(
-                parameters: [], includingSchema: true)
+            return try StatementAnalysis(sql, in: database, self).wrongCall(parameters: [], includingSchema: true)
         } catch {
             // SQLite has the second message for a default.
             for prefix in ["wrong number of arguments to function ", "unknown function: "]

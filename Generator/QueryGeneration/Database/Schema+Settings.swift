@@ -20,13 +20,7 @@ extension Schema {
         for setting in settings.columns {
             do throws(Mistake) {
                 let index: Int = try self.setType(setting)
-                if setting.type.isOptional == false, settings.defaults ?? .first >= .fourth {
-                    self.columns[index].isNotNull = true
-                } else if setting.type.isOptional == false, !self.columns[index].isNotNull {
-                    diagnostics.warning(
-                        file, setting.offset,
-                        "the ! has no effect without \"defaults: 4\"; raise the number, or remove the !")
-                }
+                if setting.type.isOptional == false { self.columns[index].isNotNull = true }
                 if self.table(setting.table)?.isView == true {
                     diagnostics.warning(
                         file, setting.offset,

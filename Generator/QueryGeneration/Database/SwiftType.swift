@@ -39,10 +39,7 @@ struct TypeMap {
     /// Types from the configuration, by ``key(_:)``.
     private let configured: [String: TypeSpelling]
 
-    init(_ configured: [String: TypeSpelling] = [:], _ defaults: Defaults = .first) {
-        let day: [String: TypeSpelling] = defaults >= .fourth ? ["DATE": TypeSpelling(name: "DqliteDay")] : [:]
-        self.configured = configured.merging(day) { own, _ in own }
-    }
+    init(_ configured: [String: TypeSpelling] = [:]) { self.configured = configured }
 
     /// Returns a declared type in uppercase, with single spaces between its words and none in its size.
     static func key(_ declared: String) -> String {
@@ -60,7 +57,7 @@ struct TypeMap {
 
     private static let known: [String: SwiftType] = [
         "BOOL": .bool, "BOOLEAN": .bool,
-        "DATE": SwiftType(name: "Date", classes: .text),
+        "DATE": SwiftType(name: "DqliteDay", classes: .text),
         "DATETIME": SwiftType(name: "Date", classes: .text),
         "TIMESTAMP": SwiftType(name: "Date", classes: .text),
         "JSON": .string,

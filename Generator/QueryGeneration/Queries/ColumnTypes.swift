@@ -3,18 +3,16 @@ struct ColumnTypes {
     private(set) var list: [QueryFunction.Column] = []
     /// The columns of tables that the results come from.
     private(set) var uses: [ColumnWarnings.Use] = []
-    /// Whether some columns have the same name, so that the later ones have a number.
-    private(set) var hasDuplicates = false
     /// The annotations that give a value the type `Decimal`, but no stored form.
     private(set) var decimalsWithoutForm: [Query.TypeAnnotation] = []
 
     /// - Parameter groups: The name of the property that contains a column, by index, for the columns of `sqlc.embed`.
     init(
         _ query: Query, _ statement: Statement, _ types: [StatementAnalysis.Column], groups: [Int: String],
-        _ defaults: Defaults, _ diagnostics: inout Diagnostics
+        _ diagnostics: inout Diagnostics
     ) throws(Mistake) {
         var unused = query.columnTypes
-        let sqlNames = types.indices.map(statement.columnName).map { defaults == .first ? $0 : Self.withoutType($0) }
+        let sqlNames = types.indices.map(statement.columnName).map(Self.withoutType)
         let names = sqlNames.enumerated().map { SwiftName.variable($1) ?? "column\($0 + 1)" }
         for (index, column) in types.enumerated() {
             var (sqlName, name, canBeNull) = (sqlNames[index], names[index], column.canBeNull)
@@ -24,7 +22,6 @@ struct ColumnTypes {
             if taken.contains(name) {
                 name = SwiftName.unique(name) { taken.contains($0) || names.contains($0) }
                 sqlName = name
-                self.hasDuplicates = true
             }
             var type = column.type
             let offset = query.sql.offset(query.sql.firstName(sqlName) ?? 0)

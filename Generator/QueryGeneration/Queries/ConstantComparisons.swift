@@ -162,6 +162,6 @@ extension Database {
     func analysisWithoutChecks(of sql: String, _ schema: Schema) -> StatementAnalysis? {
         try? self.run("PRAGMA ignore_check_constraints = ON")
         defer { try? self.run("PRAGMA ignore_check_constraints = OFF") }
-        return try? StatementAnalysis(sql, in: self, schema, .second)
+        return try? StatementAnalysis(sql, in: self, schema)
     }
 }

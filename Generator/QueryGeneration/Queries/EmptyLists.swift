@@ -8,7 +8,7 @@ struct EmptyLists {
     let parameters: ParameterTypes
 
     /// Returns the indexes of these results, if each list alone is empty, or all of them are.
-    func nullableColumns(_ database: Database, _ schema: Schema, _ defaults: Defaults) -> Set<Int> {
+    func nullableColumns(_ database: Database, _ schema: Schema) -> Set<Int> {
         let lists = self.parameters.list.indices.filter { self.parameters.list[$0].kind == .list }
         let choices = lists.map { [$0] } + (lists.count > 1 ? [lists] : [])
         return choices.reduce(into: []) { columns, empty in
@@ -17,7 +17,7 @@ struct EmptyLists {
                     || empty.contains(self.sql.values[token] ?? -1)
                         && FilterTerms.lengthOfNullTest(at: token, in: self.sql.sql) == nil
             }
-            let analysis = try? StatementAnalysis(text, in: database, schema, defaults)
+            let analysis = try? StatementAnalysis(text, in: database, schema)
             columns.formUnion(analysis?.nullableColumns(parameters: self.parameters.fields) ?? [])
         }
     }

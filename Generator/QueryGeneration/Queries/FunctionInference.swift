@@ -2,7 +2,6 @@
 struct FunctionInference {
     let database: Database
     let schema: Schema
-    let defaults: Defaults
     var warnings: ColumnWarnings
 
     /// Analyzes a statement.
@@ -41,7 +40,7 @@ struct FunctionInference {
         let (parameters, types) = try self.types(of: query, numbers, BoundSQL(text, values: numbers.values), statement)
         let groups = expansion.groups(edits, query.macros)
         let columns = try ColumnTypes(
-            query, statement, query.command.returnsRows ? types : [], groups: groups, self.defaults, &diagnostics)
+            query, statement, query.command.returnsRows ? types : [], groups: groups, &diagnostics)
         try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: text)
         for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
         var id: InsertedID?
@@ -60,8 +59,6 @@ struct FunctionInference {
         }
         let pieces: [QueryFunction.Piece] = rewrite(edits, names)
         let isStruct = columns.list.count > 1 || columns.list.first?.group != nil
-        let isReleased =
-            self.keepsReleasedForm(of: query) && !columns.hasDuplicates && columns.list.count == types.count
         var function = QueryFunction(
             name: query.name, command: query.command, documentation: query.documentation, parameters: parameters.list,
             columns: columns.list,
@@ -77,18 +74,7 @@ struct FunctionInference {
             function.columns = [QueryFunction.Column(name: "id", type: ValueType(type, isOptional: false))]
             if id.type != nil { function.command = .one }
         }
-        if isReleased, let released = parameters.released {
-            var overload = function
-            overload.parameters = released
-            overload.isInBatches = false
-            function.overloads = [overload]
-        }
         return function
-    }
-
-    /// Returns `true` if a program can depend on the function that the first release generated.
-    private func keepsReleasedForm(of query: Query) -> Bool {
-        self.defaults == .first && query.hasReleasedHeader && query.macros.isEmpty
     }
 
     /// Infers the types of the parameters and of the result from the statement with its columns expanded.
@@ -97,37 +83,24 @@ struct FunctionInference {
     ) throws(Mistake) -> (ParameterTypes, [StatementAnalysis.Column]) {
         let text = expanded.sql.file.text(expanded.sql.range)
         let sorted = try self.located(query) { () throws(SQLError) in
-            try StatementAnalysis(text, in: self.database, self.schema, self.defaults)
+            try StatementAnalysis(text, in: self.database, self.schema)
         }
-        let unsorted = self.defaults == .first ? nil : UnsortedStatement(expanded, self.database, self.schema)
+        let unsorted = UnsortedStatement(expanded, self.database, self.schema)
         let analysis = unsorted?.analysis ?? sorted
         var uses = sorted.parameters(count: numbers.tokens.count)
         uses = unsorted?.parameters(sorted: uses) ?? uses
-        if self.defaults >= .third { ViewParameters(expanded, self.database, self.schema).complete(&uses) }
+        ViewParameters(expanded, self.database, self.schema).complete(&uses)
         for index in query.amounts {
             uses[index].type = .money
             uses[index].conflict = []
         }
-        let released = sorted.released?.parameters(count: uses.count)
-        func parameters(allowsNewOptionals: Bool) throws(Mistake) -> ParameterTypes {
-            try ParameterTypes(
-                query, numbers, uses, released: released ?? uses, self.schema, self.defaults,
-                allowsNewOptionals: allowsNewOptionals)
-        }
-        var inferred = try parameters(allowsNewOptionals: true)
+        let inferred = try ParameterTypes(query, numbers, uses, self.schema)
         var types = analysis.columns(parameters: inferred.fields, of: statement)
-        // A parameter that accepts NULL can make a result optional. No overload could keep the released type of the
-        // row, so the parameter stays as it was.
-        if inferred.hasNewOptionals, self.keepsReleasedForm(of: query), released == nil, query.command.returnsRows {
-            let required = try parameters(allowsNewOptionals: false)
-            let before = analysis.columns(parameters: required.fields, of: statement)
-            if before != types { (inferred, types) = (required, before) }
-        }
         if let (name, message) = sorted.wrongCall(parameters: inferred.arguments) {
             throw Mistake(query.sql.offset(query.sql.firstName(name) ?? 0), message)
         }
         let lists = EmptyLists(sql: expanded, omitted: unsorted?.omitted ?? [], parameters: inferred)
-        for index in lists.nullableColumns(self.database, self.schema, self.defaults) where index < types.count {
+        for index in lists.nullableColumns(self.database, self.schema) where index < types.count {
             types[index].canBeNull = true
         }
         let conditions = ResultItems(expanded.sql).areConditions

@@ -21,8 +21,6 @@ struct ParameterForms {
     /// Why the statement is wrong, or `nil` if nothing shows that.
     private(set) var mistake: Mistake?
     var warnings: [Mistake] = []
-    /// Whether no SQL is right, or the right one depends on how a type of the program is stored.
-    private(set) var isUndecided = false
 
     var hasChanged: Bool { self.sql?.pieces != nil }
 
@@ -38,9 +36,8 @@ struct ParameterForms {
 
         let types = self.sources.map { function.parameters[$0].type }
         let known = types.indices.filter { Self.parameter(types[$0]) != nil }
-        let own = types.indices.filter { Self.isOwn(types[$0]) }
         let hasDecimals = self.schema.columns.contains { Self.isDecimalText($0) && query.sql.firstName($0.name) != nil }
-        guard !known.isEmpty || !own.isEmpty || hasDecimals else { return }
+        guard !known.isEmpty || hasDecimals else { return }
         self.interpreter = catalog.database.comparisons(
             in: self.text, types.map(ConstantComparisons.field), self.schema)
         self.checkArithmetic()
@@ -53,13 +50,6 @@ struct ParameterForms {
         self.mistake = self.mistake ?? self.decimalWithNumber() ?? self.unadaptedParameter(known, types, sql)
         self.checkArrays(
             known.filter { Self.parameter(types[$0])?.shape == .array && !self.adapted.contains(self.sources[$0]) })
-        self.isUndecided =
-            sql.problem != nil
-            || !own.isEmpty
-                && [SQLParameter.Meaning.decimal, .date, .uuid].contains { meaning in
-                    let other = self.adapt(own.map { ($0, SQLParameter(meaning)) })
-                    return other.pieces != nil || other.problem != nil
-                }
     }
 
     // MARK: Types
@@ -78,10 +68,6 @@ struct ParameterForms {
         }
         parameter?.canBeNull = type.isOptional
         return parameter
-    }
-
-    private static func isOwn(_ type: ValueType) -> Bool {
-        type.form == nil && type.name != SwiftType.value.name && ConstantComparisons.classes[type.name] == nil
     }
 
     static func isDecimalText(_ column: Schema.Column) -> Bool {

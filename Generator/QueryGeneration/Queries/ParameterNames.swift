@@ -2,27 +2,15 @@ internal import CDqliteSQLite
 
 /// The Swift names of a statement's parameters.
 struct ParameterNames {
-    /// The names in the first release, which named a positional parameter only after a column that the bytecode
-    /// compares it with or stores it in.
-    private(set) var released: [String]
-    private(set) var current: [String]
+    private(set) var list: [String] = []
 
     private let sql: SQLText
     private let schema: Schema
-    private let defaults: Defaults
 
-    /// - Parameters:
-    ///   - columns: The column of each parameter according to the bytecode.
-    ///   - releasedColumns: The same, as the first release determined it.
-    init(
-        _ sql: SQLText, _ numbers: ParameterNumbers, columns: [Int?], releasedColumns: [Int?], _ schema: Schema,
-        _ defaults: Defaults
-    ) throws(Mistake) {
+    /// - Parameter columns: The column of each parameter according to the bytecode.
+    init(_ sql: SQLText, _ numbers: ParameterNumbers, columns: [Int?], _ schema: Schema) throws(Mistake) {
         self.sql = sql
         self.schema = schema
-        self.defaults = defaults
-        self.released = []
-        self.current = []
         var names = numbers.names.map { $0.flatMap(SwiftName.variable) }
         for (index, name) in names.enumerated() {
             guard let name, names[..<index].contains(name) else { continue }
@@ -34,20 +22,18 @@ struct ParameterNames {
             guard names[index] == nil, let name else { return }
             names[index] = SwiftName.unique(name) { names.contains($0) }
         }
-        for index in names.indices where numbers.names[index] == nil {
-            assign(name(of: releasedColumns[index]), to: index)
-        }
-        self.released = names.enumerated().map { $1 ?? "parameter\($0 + 1)" }
+        // If a `?` and a `$1` have the same column, the `?` gets the name without a number.
+        for index in names.indices where numbers.names[index] == nil { assign(name(of: columns[index]), to: index) }
         let positions = numbers.positions
         let order = names.indices.sorted { positions[$0] < positions[$1] }
         for index in order { assign(name(of: columns[index]), to: index) }
         for index in order where names[index] == nil {
             let context = numbers.tokens[index].lazy.compactMap(self.context).first.flatMap(SwiftName.variable)
-            // A label of the first release must not come to mean another value.
+            // `parameter2` is always the value that SQLite numbers 2, so a `$2` in another place needs another word.
             assign(
                 context ?? "\(positions[index] == index ? "parameter" : "argument")\(positions[index] + 1)", to: index)
         }
-        self.current = names.compactMap { $0 }
+        self.list = names.compactMap { $0 }
     }
 
     // MARK: Context
@@ -79,7 +65,7 @@ struct ParameterNames {
             if let name = self.insertedColumn(at: expression) { return name }
             guard let open else { return function }
             let isCall = self.isOperand(open - 1)
-            if self.defaults != .first, let name = self.dateArgument(expression, open) { return name }
+            if let name = self.dateArgument(expression, open) { return name }
             if isCall, function == nil { function = self.sql.name(open - 1) }
             let close = self.sql.end(from: open + 1, depth: depth)
             range = (isCall || isCast ? open - 1 : open)..<min(close + 1, self.sql.count)

@@ -1,8 +1,6 @@
 /// The parameters of a statement, in the order in which SQLite numbers them.
 struct ParameterTypes {
     private(set) var list: [QueryFunction.Parameter] = []
-    /// The parameters that the first release generated, or `nil` if it rejected them.
-    private(set) var released: [QueryFunction.Parameter]?
     /// The possible values of the parameters, for the analysis of the result.
     private(set) var fields: [Relation.Field] = []
     /// The same as functions receive them, which no affinity converts.
@@ -15,55 +13,44 @@ struct ParameterTypes {
     /// The number of values in ``valuesGroup``.
     private(set) var valuesCount = 0
 
-    /// Whether a parameter is optional that the first release required.
-    private(set) var hasNewOptionals = false
     /// The annotations that give a value the type `Decimal`, but no stored form.
     private(set) var decimalsWithoutForm: [Query.TypeAnnotation] = []
 
     private let query: Query
     private var sql: SQLText { self.query.sql }
 
-    /// - Parameters:
-    ///   - inferred: How the statement uses each parameter.
-    ///   - before: The same, as the first release determined it.
-    init(
-        _ query: Query, _ numbers: ParameterNumbers, _ inferred: [StatementAnalysis.Parameter],
-        released before: [StatementAnalysis.Parameter], _ schema: Schema, _ defaults: Defaults, allowsNewOptionals: Bool
-    ) throws(Mistake) {
+    /// - Parameter inferred: How the statement uses each parameter.
+    init(_ query: Query, _ numbers: ParameterNumbers, _ inferred: [StatementAnalysis.Parameter], _ schema: Schema)
+        throws(Mistake)
+    {
         self.query = query
         self.numbers = numbers
         try self.findValuesGroup()
-        let names = try ParameterNames(
-            query.sql, numbers, columns: inferred.map(\.column), releasedColumns: before.map(\.column), schema,
-            defaults)
+        let names = try ParameterNames(query.sql, numbers, columns: inferred.map(\.column), schema).list
         let positions = numbers.positions
         var unused = query.parameterTypes
-        self.released = numbers.isRenumbered ? nil : []
         for (index, tokens) in numbers.tokens.enumerated() {
-            let (name, oldName) = (names.current[index], names.released[index])
-            let labels = [numbers.names[index], name, oldName]
+            let name = names[index]
+            let labels = [numbers.names[index], name]
             let annotation = query.parameterTypes.first { labels.contains($0.name) }
             unused.removeAll { $0.offset == annotation?.offset }
             let kind = try self.kind(tokens, name)
-            // A statement that the first release accepted must not become ambiguous.
-            let use =
-                inferred[index].conflict.isEmpty || !before[index].conflict.isEmpty ? inferred[index] : before[index]
+            let use = inferred[index]
             if annotation == nil, !use.conflict.isEmpty {
                 let uses = use.conflict.joined(separator: " and as ")
                 throw Mistake(
                     self.sql.offset(tokens[0]),
                     "the parameter \(name) is used as \(uses); choose one with \"-- param: \(name) TYPE\"")
             }
-            let (type, isOptional) = self.type(use, annotation, kind, tokens, isReleased: !allowsNewOptionals)
+            let (type, isOptional) = self.type(use, annotation, kind, tokens)
             if let annotation, type.name == "Decimal", type.form == nil { self.decimalsWithoutForm.append(annotation) }
-            // A tuple converts to one with other labels, so the values of a row must keep their released order.
+            // A tuple converts to one with other labels, so the values of a row follow the order of the text.
             let position = kind == .row ? index : positions[index]
             self.list.append(.init(name: name, type, isOptional: isOptional, kind: kind, position: position))
             self.list[index].isAnnotated = annotation != nil
             self.list[index].hasColumn = use.column != nil
             let isOptionalList: Bool = kind == .list && tokens.contains(where: self.isBeforeIsNull)
             self.list[index].isOptionalList = isOptionalList
-            if isOptionalList { self.released = nil }
             self.fields.append(
                 Relation.Field(
                     classes: isOptional || isOptionalList || type.includesNull ? type.classes | .null : type.classes,
@@ -75,28 +62,19 @@ struct ParameterTypes {
                         column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0]),
                         storesNull: isOptional && use.isNullable && annotation?.type.isOptional == nil))
             }
-            if annotation == nil ? !before[index].conflict.isEmpty : annotation?.name == name && name != oldName {
-                self.released = nil
-            }
-            let old = self.type(before[index], annotation, kind, tokens, isReleased: true)
-            if isOptional, !old.isOptional { self.hasNewOptionals = true }
-            self.released?.append(
-                .init(name: oldName, old.type, isOptional: old.isOptional, kind: kind, position: index))
         }
-        for annotation in unused where !(names.current + names.released + numbers.names).contains(annotation.name) {
-            let hint = Suggestion.hint(for: annotation.name, in: names.current)
+        for annotation in unused where !(names + numbers.names).contains(annotation.name) {
+            let hint = Suggestion.hint(for: annotation.name, in: names)
             throw Mistake(annotation.offset, "the statement has no parameter \(annotation.name)\(hint)")
         }
     }
 
     private func type(
         _ use: StatementAnalysis.Parameter, _ annotation: Query.TypeAnnotation?, _ kind: QueryFunction.Parameter.Kind,
-        _ tokens: [Int], isReleased: Bool
+        _ tokens: [Int]
     ) -> (type: SwiftType, isOptional: Bool) {
         let type = use.type ?? .value
-        let acceptsNull =
-            (isReleased ? use.wasNullable : use.isNullable)
-            || tokens.contains { self.macro($0) == .narg || self.isTestedForNull($0, isReleased: isReleased) }
+        let acceptsNull = use.isNullable || tokens.contains { self.macro($0) == .narg || self.isTestedForNull($0) }
         let isOptional = kind != .list && acceptsNull
         guard let spelling = annotation?.type else { return (type, isOptional) }
         return (spelling.applied(to: type), spelling.isOptional ?? isOptional)
@@ -156,9 +134,8 @@ struct ParameterTypes {
     // MARK: NULL
 
     /// Returns `true` if the statement handles a NULL parameter, as in `:id IS NULL` or `coalesce(:id, 0)`. The
-    /// parameter can be inside parentheses, a CAST, or a function that passes NULL on. The first release recognized
-    /// only the simplest forms.
-    private func isTestedForNull(_ token: Int, isReleased: Bool) -> Bool {
+    /// parameter can be inside parentheses, a CAST, or a function that passes NULL on.
+    private func isTestedForNull(_ token: Int) -> Bool {
         let sql = self.sql
         var (before, after) = (token - 1, token + 1)
         while true {
@@ -167,7 +144,6 @@ struct ParameterTypes {
             if sql.isWord(before, "IS") { return true }
             if sql.isWord(before, "NOT"), sql.isWord(before - 1, "IS") { return true }
             if sql.isSymbol(before, "("), sql.isWord(before - 1, in: ["COALESCE", "IFNULL"]) { return true }
-            if isReleased { return false }
             if sql.isWord(before, "FROM"), sql.isWord(before - 1, "DISTINCT") { return true }
             let depth = sql.depths[before + 1]
             guard let open = (0..<before + 1).last(where: { sql.depths[$0] < depth }) else { return false }

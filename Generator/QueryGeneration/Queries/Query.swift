@@ -51,6 +51,4 @@ struct Query {
     var sql: SQLText
     /// The macros of sqlc that the statement contained, by offset.
     var macros: [Int: SQLCMacros.Kind] = [:]
-    /// Whether the first release accepted the header.
-    var hasReleasedHeader = true
 }

@@ -99,8 +99,6 @@ struct QueryFileParser {
         /// The words after the colon, with their offsets.
         var words: [SourceFile.Word]
         var offset: Int
-        /// Whether the first release recognized this spelling.
-        var isReleased = true
 
         /// The findings in `-- accept:`. With other words, such a comment is documentation.
         var acceptedKinds: [ValueChecks.Kind]? {
@@ -127,7 +125,7 @@ struct QueryFileParser {
         words[0] = SourceFile.Word(text: String(first.text.dropFirst(5)), offset: first.offset + 5)
         words.removeAll(where: \.text.isEmpty)
         guard words.count == 2, words[1].text.hasPrefix(":") else { return nil }
-        return Annotation(key: "name", words: words, offset: first.offset, isReleased: false)
+        return Annotation(key: "name", words: words, offset: first.offset)
     }
 
     private mutating func nextQuery() throws(Mistake) -> Query? {
@@ -172,7 +170,6 @@ struct QueryFileParser {
             name: name.text, nameOffset: name.offset, command: command, commandName: word.text,
             commandOffset: word.offset,
             sql: SQLText(self.file, []))
-        query.hasReleasedHeader = header.isReleased && Self.aliases[word.text] == nil && command != .execresult
         if word.text == ":copyfrom" { query.manyValuesOffset = word.offset }
         try self.parseComments(&query)
         query.sql = try self.statement(header)

@@ -65,10 +65,6 @@ struct QueryFunction: Sendable {
     var documentation: [String]
     /// The parameters, in the order in which SQLite numbers them.
     var parameters: [Parameter]
-    /// The same function with the parameters that earlier releases generated.
-    var overloads: [QueryFunction] = []
-    /// Whether the function is a method of a batch too. The first release had no batches.
-    var isInBatches = true
     var columns: [Column]
     /// The type of the rows, or `nil` if the result is a single value for each row.
     var rowType: String?
@@ -83,8 +79,6 @@ struct QueryFunction: Sendable {
     var isReadOnly: Bool
     /// The values that the pieces bind in another form. Their indexes follow those of the parameters.
     var otherForms: [(parameter: Int, form: SQLParameter.Form)] = []
-    /// Whether the build has decided all comparisons. Otherwise, the client adapts them as for any SQL.
-    var isFinal = true
     /// Whether the statement changes a view, for which SQLite counts no rows.
     var changesView = false
     /// Whether the rows may go into several statements, or `nil` if the statement repeats none.
@@ -98,7 +92,6 @@ struct QueryFunction: Sendable {
     /// The names in the types of the parameters, and of the columns whose struct is not written elsewhere.
     var typeNames: [String] {
         let columns: [Column] = self.sharesRowType ? [] : self.columns.filter { $0.table == nil }
-        let parameters: [Parameter] = self.parameters + self.overloads.flatMap(\.parameters)
-        return (parameters.map(\.type) + columns.map(\.type)).flatMap(\.identifiers)
+        return (self.parameters.map(\.type) + columns.map(\.type)).flatMap(\.identifiers)
     }
 }

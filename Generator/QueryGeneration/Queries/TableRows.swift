@@ -42,12 +42,10 @@ struct TableRows {
     /// The types of the other rows.
     private var otherTypes: Set<String> = []
 
-    /// Returns `nil` if the defaults give tables no structs.
-    init?(_ settings: Configuration, _ analyzer: QueryAnalyzer, _ diagnostics: inout Diagnostics) {
-        guard let file = settings.file, case let defaults = settings.defaults ?? .first else { return nil }
+    init(_ settings: Configuration, _ analyzer: QueryAnalyzer, _ diagnostics: inout Diagnostics) {
         for setting in settings.tables {
+            guard let file = settings.file else { break }
             do throws(Mistake) {
-                guard defaults >= .fourth else { throw Mistake(setting.offset, "this setting needs \"defaults: 4\"") }
                 _ = try analyzer.schema.table(setting.table, at: setting.offset)
                 guard Self.common.contains(setting.type) else { continue }
                 diagnostics.warning(
@@ -57,10 +55,9 @@ struct TableRows {
                 diagnostics.error(file, error.offset, error.message)
             }
         }
-        guard defaults >= .fourth else { return nil }
         // The statements' own analyzer warns only once about each column.
         self.settings = settings
-        self.analyzer = QueryAnalyzer(analyzer.indexed, plain: analyzer.plain, defaults)
+        self.analyzer = QueryAnalyzer(analyzer.indexed, plain: analyzer.plain)
         self.tables = Dictionary(analyzer.schema.tables.map { ($0.name.lowercased(), $0) }) { first, _ in first }
     }
 
@@ -126,7 +123,7 @@ struct TableRows {
     {
         var indexes: [Int] = indexes
         if indexes.map({ columns[$0].key }) != row.columns.map(\.key) {
-            // Released programs have a struct of the statement's own for other names.
+            // Only names in ASCII identify a column whatever their case. Other names must be in the order of the table.
             guard row.columns.allSatisfy({ !$0.key.isEmpty && $0.key.allSatisfy(\.isASCII) }) else { return nil }
             indexes = row.columns.compactMap { own in
                 indexes.first { columns[$0].key.lowercased() == own.key.lowercased() }

@@ -14,7 +14,7 @@ struct UnsortedStatement {
         guard !omitted.isEmpty else { return nil }
         let text = sorted.numbered(omitting: omitted.contains)
         // A column without an alias is named after its text, so a reference to it must not turn into a string here.
-        let analysis = database.withoutQuotedStrings { try? StatementAnalysis(text, in: database, schema, .second) }
+        let analysis = database.withoutQuotedStrings { try? StatementAnalysis(text, in: database, schema) }
         guard let analysis else { return nil }
         self.omitted = omitted
         self.analysis = analysis

@@ -20,7 +20,7 @@ struct ViewParameters {
             let select = "SELECT \(name.enclosed(in: "`")) FROM \(view.name.enclosed(in: "`"))"
             guard let index = self.text.values[token], uses[index].type == nil, uses[index].conflict.isEmpty,
                 let statement = try? self.database.prepare(select),
-                let analysis = try? StatementAnalysis(select, in: self.database, self.schema, .second)
+                let analysis = try? StatementAnalysis(select, in: self.database, self.schema)
             else { continue }
             let column = analysis.columns(parameters: [], of: statement)[0]
             uses[index] = .init(type: column.type, column: column.source, isNullable: column.canBeNull)

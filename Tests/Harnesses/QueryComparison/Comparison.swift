@@ -75,16 +75,17 @@ struct Comparison {
             self.statements += 1
             if hasStar { self.statementsWithStar += 1 }
             if self.isVerbose { print("seed \(seed): statement: \(sql)") }
-            let generated = functions.functions(for: sql, returnsRows: statement.columnCount > 0)
-            guard let newest = generated.last else { continue }
-            let (seen, rows) = self.compare(sql, generated, databases, "seed \(seed)")
+            guard let function = functions.validFunction(for: sql, returnsRows: statement.columnCount > 0) else {
+                continue
+            }
+            let (seen, rows) = self.compare(sql, function, databases, "seed \(seed)")
             // The joins with `*` repeat their columns, and many of these come from JSON, which can have any type.
-            if rows >= 40, !hasStar { self.measurePrecision(of: newest, seen, sql, "seed \(seed)") }
-            functions.compareSorting(of: sql, newest)
+            if rows >= 40, !hasStar { self.measurePrecision(of: function, seen, sql, "seed \(seed)") }
+            functions.compareSorting(of: sql, function)
             functions.compareEffects(of: sql, &indexes)
         }
         var filters = FilterComparison(
-            definition, functions.analyzers, databases: Array(databases.prefix(6)), random: random)
+            definition, functions.analyzer, databases: Array(databases.prefix(6)), random: random)
         for _ in 0..<self.filtersPerSchema { filters.compare() }
         self.withFilters += filters.count
         self.contradictions += filters.contradictions.map { "seed \(seed): \($0)" }
@@ -95,12 +96,11 @@ struct Comparison {
         self.contradictions += (functions.contradictions + indexes.contradictions).map { "seed \(seed): \($0)" }
     }
 
-    /// - Parameter functions: The function of the statement for each case of `Defaults`.
     /// - Returns: The storage classes in each column, and the number of rows.
     private mutating func compare(
-        _ sql: String, _ functions: [QueryFunction], _ databases: [Database], _ name: String
+        _ sql: String, _ function: QueryFunction, _ databases: [Database], _ name: String
     ) -> (seen: [StorageClasses], rows: Int) {
-        var seen = Array(repeating: StorageClasses.none, count: functions[0].columns.count)
+        var seen = Array(repeating: StorageClasses.none, count: function.columns.count)
         var rows = 0
         for database in databases {
             try? database.run("BEGIN")
@@ -111,12 +111,10 @@ struct Comparison {
             }
             try? database.run("ROLLBACK")
         }
-        for (defaults, function) in zip(Defaults.allCases, functions) {
-            for (index, column) in function.columns.enumerated() where !seen[index].isSubset(of: column.type.classes) {
-                self.contradictions.append(
-                    "\(name): with defaults \(defaults.rawValue), column \(index + 1) is \(column.type.spelled), "
-                        + "but contains \(seen[index].names): \(sql)")
-            }
+        for (index, column) in function.columns.enumerated() where !seen[index].isSubset(of: column.type.classes) {
+            self.contradictions.append(
+                "\(name): column \(index + 1) is \(column.type.spelled), "
+                    + "but contains \(seen[index].names): \(sql)")
         }
         return (seen, rows)
     }

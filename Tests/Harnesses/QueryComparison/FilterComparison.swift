@@ -13,8 +13,7 @@ struct FilterComparison {
     private typealias Column = (name: String, kind: ValueKind)
 
     private let definition: RandomSchema
-    /// An analyzer for each case of `Defaults`.
-    private let analyzers: [QueryAnalyzer]
+    private let analyzer: QueryAnalyzer
     private let databases: [Database]
     private var random: SeededRandom
     private var parameters: [Parameter] = []
@@ -24,9 +23,9 @@ struct FilterComparison {
     private(set) var count = 0
     private(set) var contradictions: [String] = []
 
-    init(_ definition: RandomSchema, _ analyzers: [QueryAnalyzer], databases: [Database], random: SeededRandom) {
+    init(_ definition: RandomSchema, _ analyzer: QueryAnalyzer, databases: [Database], random: SeededRandom) {
         self.definition = definition
-        self.analyzers = analyzers
+        self.analyzer = analyzer
         self.databases = databases
         self.random = random
     }
@@ -126,11 +125,10 @@ struct FilterComparison {
         let function: QueryFunction
         let query: Query = parser.parse(&diagnostics)[0]
         do {
-            // Only the first defaults accept a comparison of a number with text.
-            function =
-                try (try? self.pick(self.analyzers).function(for: query, &diagnostics))
-                ?? self.analyzers[0].function(for: query, &diagnostics)
+            function = try self.analyzer.function(for: query, &diagnostics)
         } catch {
+            // The generator rejects a comparison of a number with text.
+            if error.message.hasPrefix("SQLite compares") { return }
             return self.contradictions.append("\(error): \(sql)")
         }
         if !function.parts.isEmpty { self.count += 1 }

@@ -5,7 +5,7 @@ import TestSupport
 
 /// Compares what generated functions send with their original statements.
 struct FunctionComparison {
-    let analyzers: [QueryAnalyzer]
+    let analyzer: QueryAnalyzer
     private let databases: [Database]
     private var random: SeededRandom
     private(set) var count = 0
@@ -14,34 +14,30 @@ struct FunctionComparison {
     private(set) var contradictions: [String] = []
 
     init(_ empty: Database, _ schema: Schema, databases: [Database], random: SeededRandom) throws {
-        self.analyzers = try Defaults.allCases.map { try QueryAnalyzer(database: empty, schema: schema, $0) }
+        self.analyzer = try QueryAnalyzer(database: empty, schema: schema)
         self.databases = databases
         self.random = random
     }
 
-    /// Generates a function, by default with the newest rules. It may compare values of any types.
-    private func function(
-        _ sql: String, returnsRows: Bool, _ analyzer: QueryAnalyzer? = nil
-    ) throws(Mistake) -> QueryFunction {
+    /// Generates a function. It may compare values of any types.
+    private func function(_ sql: String, returnsRows: Bool) throws(Mistake) -> QueryFunction {
         let text = "/* name: statement \(returnsRows ? ":many" : ":exec") */\n-- scan: ok\n\(sql);"
         var diagnostics = Diagnostics()
         let file = SourceFile(path: sql, text: text)
         ErrorOutput.begin(file, at: 0)
         var parser = QueryFileParser(file)
         guard let query = parser.parse(&diagnostics).first else { throw Mistake(0, "\(diagnostics.list)") }
-        let inference = (analyzer ?? self.analyzers[self.analyzers.count - 1]).inference(for: query).types
+        let inference = self.analyzer.inference(for: query).types
         return try inference.function(for: query, &diagnostics)
     }
 
-    /// Returns the function of a valid statement for each case of `Defaults`, or none if the generator rejects it.
-    mutating func functions(for sql: String, returnsRows: Bool) -> [QueryFunction] {
+    /// Returns the function of a valid statement, or `nil` if the generator rejects it.
+    mutating func validFunction(for sql: String, returnsRows: Bool) -> QueryFunction? {
         do throws(Mistake) {
-            return try self.analyzers.map { analyzer throws(Mistake) in
-                try self.function(sql, returnsRows: returnsRows, analyzer)
-            }
+            return try self.function(sql, returnsRows: returnsRows)
         } catch {
             if error.isUnproven { self.unproven.append(sql) } else { self.report(error, sql) }
-            return []
+            return nil
         }
     }
 
@@ -147,7 +143,7 @@ struct FunctionComparison {
         let changes = sqlite3_total_changes(database.connection)
         let result = Self.rows(sql, literals, database)
         guard sqlite3_total_changes(database.connection) != changes else { return [result] }
-        let tables = self.analyzers[0].schema.tables.filter { !$0.isView }
+        let tables = self.analyzer.schema.tables.filter { !$0.isView }
         return [result] + tables.map { Self.rows("SELECT * FROM \($0.name)", [], database) }
     }
 

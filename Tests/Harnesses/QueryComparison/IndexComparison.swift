@@ -12,10 +12,9 @@ struct IndexComparison {
         let bare = Database()
         FunctionCall.declareVariadic(in: bare)
         for sql in definition.definitions where !sql.hasPrefix("CREATE INDEX") { try bare.run(sql) }
-        let newest = Defaults.allCases[Defaults.allCases.count - 1]
         self.analyzers = [
-            try QueryAnalyzer(database: indexed, schema: schema, newest),
-            try QueryAnalyzer(database: bare, schema: Schema(bare, types: TypeMap()), newest),
+            try QueryAnalyzer(database: indexed, schema: schema),
+            try QueryAnalyzer(database: bare, schema: Schema(bare, types: TypeMap())),
         ]
     }
 
