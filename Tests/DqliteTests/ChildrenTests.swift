@@ -22,7 +22,7 @@ private struct SaleRecord: Equatable, DqliteRecord {
         self.paidAt = try row.decode(DqliteStored<DqliteForm.UnixSeconds>?.self)?.value
     }
 
-    static var dqliteColumns: [String] { ["weight", "paid_at"] }
+    static var dqliteColumnNames: [String] { ["weight", "paid_at"] }
 }
 
 private struct Item: Codable, Equatable, DqliteRecord {

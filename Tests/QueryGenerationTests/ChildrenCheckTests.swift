@@ -24,7 +24,11 @@ import Testing
         (children, "list AS lines FROM lists", ["paid_at"]),
         (children, "json_object('invoice', 1, 'cost', 2) AS lines", ["price", "paid_at"]),
         ("DqliteChildren<Part>", "json_object('price', 1) AS lines", ["paid_at"]),
-        (children, "json_object('paidAt', paid_at, 'PRICE', price, 'invoice', invoice) AS lines FROM line", []),
+        (children, "json_object('paid_at', paid_at, 'PRICE', price, 'invoice', invoice) AS lines FROM line", []),
+        (
+            children, "json_object('paidAt', paid_at, 'price', price, 'invoice', invoice) AS lines FROM line",
+            ["paid_at"]
+        ),
         (children, "json_object('invoice', invoice, 'price', price, paid_at, 1) AS lines FROM line", []),
         ("DqliteChildren<Own>", "\(old) AS lines FROM line", []),
         ("Lines\n-- accept: children", "\(old) AS lines FROM line", []),

@@ -49,15 +49,16 @@ struct TableRecordTests {
             func invoices(_ columns: String) async throws -> [Invoice] {
                 try await database.records("SELECT \(unescaped: columns) FROM invoice", as: Invoice.self).collect()
             }
-            for columns in [
-                "*, 1", "id, email, name, paid", "7, *", "id, email AS E_MAIL, name, paid",
-                "id, trim(name), email AS mail, 0",
-            ] {
+            for columns in ["*, 1", "id, email, name, paid", "7, *", "id, email AS EMAIL, trim(name) AS name, paid"] {
                 #expect(try await invoices(columns) == [Self.ada, Self.bob], "\(columns)")
             }
-            for columns in ["id, email, trim(name), paid", "id, email, name, paid, 7 AS id"] {
+            for (columns, reason) in [
+                ("id, trim(name), email, paid", "lacks \"name\""),
+                ("id, name, email AS e_mail, paid", "lacks \"email\""),
+                ("id, name, email, paid, 7 AS id", "another column \"id\""),
+            ] {
                 let error: DqliteError? = await #expect(throws: DqliteError.self) { try await invoices(columns) }
-                #expect(error?.localizedDescription.contains("\"email\" is out of place") == true)
+                #expect(error?.localizedDescription.contains(reason) == true, "\(columns)")
             }
             var batch = DqliteBatch()
             let key: DqliteBatchStatement<[Invoice]> = batch.reversedInvoices()

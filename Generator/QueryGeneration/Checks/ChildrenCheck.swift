@@ -1,3 +1,5 @@
+internal import CDqliteSQLite
+
 /// Compares the keys of each `json_object` that a result returns with the generated struct that decodes it. A migration
 /// makes the struct grow, but not the list of keys.
 struct ChildrenCheck {
@@ -92,10 +94,9 @@ struct ChildrenCheck {
         }.min { $0.columns.count < $1.columns.count }
     }
 
-    /// Returns `true` if the client can take a key for a column, as it takes `paidAt` for `paid_at`.
+    /// Returns `true` if the client takes a key for a column. Like SQLite, it ignores only the case of ASCII.
     private static func fits(_ key: String, _ column: QueryFunction.Column) -> Bool {
-        key.lowercased() == column.sqlName.lowercased()
-            || SwiftName.variable(key)?.lowercased() == column.key.lowercased()
+        sqlite3_stricmp(key, column.sqlName) == 0
     }
 
     /// Returns the calls of `json_object` that make a value or the elements of its array.

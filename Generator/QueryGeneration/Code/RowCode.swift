@@ -145,9 +145,9 @@ struct RowCode {
             }
             let own: [QueryFunction.Column] = self.columns.filter { group == nil || $0.group == group }
             file.line()
-            for (list, names) in [("dqliteColumnNames", own.map(\.sqlName)), ("dqliteColumns", own.map(\.key))] {
-                file.list("\(self.access)static var \(list): [String] { [", names.map(SwiftFile.quoted), "] }")
-            }
+            file.list(
+                "\(self.access)static var dqliteColumnNames: [String] { [", own.map { SwiftFile.quoted($0.sqlName) },
+                "] }")
         }
     }
 }

@@ -28,16 +28,13 @@ public protocol DqliteRecord: Sendable {
 
     /// The names that SQLite reports for the columns of a generated row, in order. For other records, this is empty.
     ///
-    /// If each name occurs as often in a result as here, ignoring ASCII case, the row is decoded by these names.
+    /// A row with these names is decoded by them, ignoring ASCII case. A result must have each name as often as here.
     static var dqliteColumnNames: [String] { get }
 
-    /// The same names in camel case, by which a generated row checks the order of any other result.
-    static var dqliteColumns: [String] { get }
 }
 
 extension DqliteRecord {
     public static var dqliteColumnNames: [String] { [] }
-    public static var dqliteColumns: [String] { [] }
 }
 
 /// Decodes the columns of a row in order, in a single pass over the received bytes.

@@ -20,7 +20,6 @@ nonisolated struct NearestArticlesRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "distance"] }
-    static var dqliteColumns: [String] { ["id", "distance"] }
 }
 
 nonisolated extension DqliteQueryable {

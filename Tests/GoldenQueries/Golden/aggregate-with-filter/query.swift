@@ -23,7 +23,6 @@ nonisolated struct AggregateWithFilterRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["author", "sum", "count"] }
-    static var dqliteColumns: [String] { ["author", "sum", "count"] }
 }
 
 nonisolated extension DqliteQueryable {

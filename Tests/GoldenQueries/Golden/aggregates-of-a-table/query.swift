@@ -50,7 +50,6 @@ nonisolated struct AggregatesOfATableRow: DqliteRecord, Codable, Hashable {
     static var dqliteColumnNames: [String] { [
         "books", "counted", "sum", "total", "average", "first", "newest", "titles"
     ] }
-    static var dqliteColumns: [String] { ["books", "counted", "sum", "total", "average", "first", "newest", "titles"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -33,7 +33,6 @@ nonisolated struct AggregatesOfGroupsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["author", "sum", "pages", "newest"] }
-    static var dqliteColumns: [String] { ["author", "sum", "pages", "newest"] }
 }
 
 nonisolated extension DqliteQueryable {

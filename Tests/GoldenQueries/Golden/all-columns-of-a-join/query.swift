@@ -56,9 +56,6 @@ nonisolated struct AllColumnsOfAJoinRow: DqliteRecord, Codable, Hashable {
     static var dqliteColumnNames: [String] { [
         "id", "title", "author", "translator", "price", "pages", "cover", "in_print", "added", "author_name"
     ] }
-    static var dqliteColumns: [String] { [
-        "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added", "authorName"
-    ] }
 }
 
 nonisolated extension DqliteQueryable {

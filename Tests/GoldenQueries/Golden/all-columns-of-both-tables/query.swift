@@ -26,7 +26,6 @@ nonisolated struct AllColumnsOfBothTablesRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["book", "name", "id", "title"] }
-    static var dqliteColumns: [String] { ["book", "name", "id", "title"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -53,9 +53,6 @@ nonisolated struct AllColumnsBookRecord: DqliteRecord, Codable, Hashable {
     static var dqliteColumnNames: [String] { [
         "id", "title", "author", "translator", "price", "pages", "cover", "in_print", "added"
     ] }
-    static var dqliteColumns: [String] { [
-        "id", "title", "author", "translator", "price", "pages", "cover", "inPrint", "added"
-    ] }
 }
 
 nonisolated extension AllColumnsBookRecord: Identifiable {}

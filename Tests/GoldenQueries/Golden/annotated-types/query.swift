@@ -20,7 +20,6 @@ nonisolated struct AnnotatedTypesRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["price", "pages"] }
-    static var dqliteColumns: [String] { ["price", "pages"] }
 }
 
 nonisolated extension DqliteQueryable {

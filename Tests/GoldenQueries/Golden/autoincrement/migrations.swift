@@ -56,7 +56,6 @@ nonisolated struct AutoincrementNoteRecord: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "title", "due"] }
-    static var dqliteColumns: [String] { ["id", "title", "due"] }
 }
 
 nonisolated extension AutoincrementNoteRecord: Identifiable {}

@@ -27,7 +27,6 @@ nonisolated struct PostponeNoteRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["title", "due"] }
-    static var dqliteColumns: [String] { ["title", "due"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct CaseExpressionRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["class", "long"] }
-    static var dqliteColumns: [String] { ["class", "long"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -23,7 +23,6 @@ nonisolated struct CoalescedColumnsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["pages", "person", "either"] }
-    static var dqliteColumns: [String] { ["pages", "person", "either"] }
 }
 
 nonisolated extension DqliteQueryable {

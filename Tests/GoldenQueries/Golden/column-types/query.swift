@@ -42,7 +42,6 @@ nonisolated struct ColumnTypesRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "title", "price", "pages", "cover", "in_print", "added"] }
-    static var dqliteColumns: [String] { ["id", "title", "price", "pages", "cover", "inPrint", "added"] }
 }
 
 nonisolated extension DqliteQueryable {

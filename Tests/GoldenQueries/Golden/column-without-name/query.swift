@@ -23,7 +23,6 @@ nonisolated struct ColumnWithoutNameRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["1", "2 + 3", "'x'"] }
-    static var dqliteColumns: [String] { ["", "", "x"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -35,7 +35,6 @@ nonisolated struct ReservedColumnsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["in", "class", "init", "self", "two words", "user_id", "URL"] }
-    static var dqliteColumns: [String] { ["in", "class", "init", "self_", "twoWords", "userID", "url"] }
 }
 
 nonisolated extension DqliteQueryable {

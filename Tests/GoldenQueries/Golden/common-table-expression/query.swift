@@ -29,7 +29,6 @@ nonisolated struct CommonTableExpressionRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["id", "name", "born", "country", "sum"] }
-    static var dqliteColumns: [String] { ["id", "name", "born", "country", "sum"] }
 }
 
 nonisolated extension DqliteQueryable {

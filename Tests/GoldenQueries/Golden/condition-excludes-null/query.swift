@@ -20,7 +20,6 @@ nonisolated struct ConditionExcludesNullRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["pages", "translator"] }
-    static var dqliteColumns: [String] { ["pages", "translator"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -26,7 +26,6 @@ nonisolated struct DateFunctionsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["tomorrow", "day", "year", "today"] }
-    static var dqliteColumns: [String] { ["tomorrow", "day", "year", "today"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -26,7 +26,6 @@ nonisolated struct DeclaredTypesRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["price", "sold", "size", "tax"] }
-    static var dqliteColumns: [String] { ["price", "sold", "size", "tax"] }
 }
 
 nonisolated extension DqliteQueryable {

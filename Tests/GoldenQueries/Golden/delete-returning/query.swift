@@ -20,7 +20,6 @@ nonisolated struct DeleteReturningRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["reader", "due"] }
-    static var dqliteColumns: [String] { ["reader", "due"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct DuplicateColumnsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["name", "name"] }
-    static var dqliteColumns: [String] { ["name", "name"] }
 }
 
 /// A row of `duplicateColumnsOfStar`.
@@ -54,7 +53,6 @@ nonisolated struct DuplicateColumnsOfStarRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["id", "name", "born", "country", "id", "title", "price"] }
-    static var dqliteColumns: [String] { ["id", "name", "born", "country", "id", "title", "price"] }
 }
 
 /// A row of `starAndAlias`.
@@ -79,7 +77,6 @@ nonisolated struct StarAndAliasRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "title", "price", "price"] }
-    static var dqliteColumns: [String] { ["id", "title", "price", "price"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct TeamsOfMatchRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["home", "guest"] }
-    static var dqliteColumns: [String] { ["home", "guest"] }
 }
 
 nonisolated extension DqliteQueryable {

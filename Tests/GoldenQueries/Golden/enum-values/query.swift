@@ -20,7 +20,6 @@ nonisolated struct AddTaskRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["priority", "size"] }
-    static var dqliteColumns: [String] { ["priority", "size"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -59,7 +59,6 @@ public nonisolated struct EnumsTicketRecord: DqliteRecord, Codable, Hashable {
     }
 
     public static var dqliteColumnNames: [String] { ["id", "state", "priority"] }
-    public static var dqliteColumns: [String] { ["id", "state", "priority"] }
 }
 
 nonisolated extension EnumsTicketRecord: Identifiable {}

@@ -59,10 +59,6 @@ nonisolated struct ExpressionsRow: DqliteRecord, Codable, Hashable {
         "twice", "more", "half", "part", "loud", "expensive", "gone", "negative", "length", "upper", "rounded",
         "nonzero", "kind"
     ] }
-    static var dqliteColumns: [String] { [
-        "twice", "more", "half", "part", "loud", "expensive", "gone", "negative", "length", "upper", "rounded",
-        "nonzero", "kind"
-    ] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct ForcedNullabilityRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["pages!", "title?"] }
-    static var dqliteColumns: [String] { ["pages", "title"] }
 }
 
 nonisolated extension DqliteQueryable {

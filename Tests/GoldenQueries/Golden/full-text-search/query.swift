@@ -23,7 +23,6 @@ nonisolated struct SearchRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["book", "text", "rank"] }
-    static var dqliteColumns: [String] { ["book", "text", "rank"] }
 }
 
 nonisolated extension DqliteQueryable {

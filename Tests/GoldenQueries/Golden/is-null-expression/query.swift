@@ -26,7 +26,6 @@ nonisolated struct IsNullExpressionRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["unknown", "other", "a", "short"] }
-    static var dqliteColumns: [String] { ["unknown", "other", "a", "short"] }
 }
 
 nonisolated extension DqliteQueryable {

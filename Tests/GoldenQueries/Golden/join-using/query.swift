@@ -23,7 +23,6 @@ nonisolated struct JoinUsingRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["book", "name", "reader"] }
-    static var dqliteColumns: [String] { ["book", "name", "reader"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -23,7 +23,6 @@ nonisolated struct JsonEachRow: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["key", "value", "type"] }
-    static var dqliteColumns: [String] { ["key", "value", "type"] }
 }
 
 nonisolated extension DqliteQueryable {

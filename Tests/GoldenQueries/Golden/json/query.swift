@@ -29,7 +29,6 @@ nonisolated struct JsonFunctionsRow: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["color", "size", "a", "object", "length"] }
-    static var dqliteColumns: [String] { ["color", "size", "a", "object", "length"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -23,7 +23,6 @@ nonisolated struct LeftJoinRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["name", "title", "price"] }
-    static var dqliteColumns: [String] { ["name", "title", "price"] }
 }
 
 nonisolated extension DqliteQueryable {

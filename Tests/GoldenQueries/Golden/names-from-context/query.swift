@@ -20,7 +20,6 @@ nonisolated struct ContextOfFunctionsRow: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["rest", "label"] }
-    static var dqliteColumns: [String] { ["rest", "label"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -23,7 +23,6 @@ nonisolated struct OddTextRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["four", "seven", "other"] }
-    static var dqliteColumns: [String] { ["four", "seven", "other"] }
 }
 
 nonisolated extension DqliteQueryable {

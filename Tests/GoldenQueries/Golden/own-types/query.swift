@@ -30,7 +30,6 @@ nonisolated struct OwnTypesRowOf<Value1: DqliteDecodable, Value2: DqliteDecodabl
     }
 
     static var dqliteColumnNames: [String] { ["id", "born", "died", "later"] }
-    static var dqliteColumns: [String] { ["id", "born", "died", "later"] }
 }
 
 nonisolated extension OwnTypesRowOf: Decodable where Value1: Decodable, Value2: Decodable {}

@@ -20,7 +20,6 @@ nonisolated struct StyleDollarsWithoutContextRow: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["2", "1"] }
-    static var dqliteColumns: [String] { ["", ""] }
 }
 
 nonisolated extension DqliteQueryable {

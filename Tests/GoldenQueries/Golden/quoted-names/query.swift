@@ -23,7 +23,6 @@ nonisolated struct QuotedNamesRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["title", "price", "pages"] }
-    static var dqliteColumns: [String] { ["title", "price", "pages"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct PeopleOfBookRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "name"] }
-    static var dqliteColumns: [String] { ["id", "name"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct RightJoinRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["name", "title"] }
-    static var dqliteColumns: [String] { ["name", "title"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -17,7 +17,6 @@ nonisolated struct TitleRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["title"] }
-    static var dqliteColumns: [String] { ["title"] }
 }
 
 nonisolated extension DqliteQueryable {

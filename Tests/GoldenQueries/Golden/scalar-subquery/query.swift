@@ -23,7 +23,6 @@ nonisolated struct ScalarSubqueryRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["name", "books", "newest"] }
-    static var dqliteColumns: [String] { ["name", "books", "newest"] }
 }
 
 nonisolated extension DqliteQueryable {

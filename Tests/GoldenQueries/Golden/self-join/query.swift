@@ -23,7 +23,6 @@ nonisolated struct SelfJoinRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["title", "author", "translator"] }
-    static var dqliteColumns: [String] { ["title", "author", "translator"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct BookSummary: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "title"] }
-    static var dqliteColumns: [String] { ["id", "title"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -26,7 +26,6 @@ nonisolated struct SqlcAuthorRecord: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["id", "name", "born", "country"] }
-    static var dqliteColumns: [String] { ["id", "name", "born", "country"] }
 }
 
 nonisolated extension SqlcAuthorRecord: Identifiable {}

@@ -28,9 +28,6 @@ nonisolated struct BookWithPeopleRow: DqliteCodableRecord {
     static var dqliteColumnNames: [String] { [
         "title", "id", "name", "born", "country", "price", "id", "name", "born", "country"
     ] }
-    static var dqliteColumns: [String] { [
-        "title", "id", "name", "born", "country", "price", "id", "name", "born", "country"
-    ] }
 }
 
 nonisolated extension DqliteQueryable {

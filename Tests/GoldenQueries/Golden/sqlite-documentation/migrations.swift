@@ -123,7 +123,6 @@ nonisolated struct SqliteDocumentationEmailRecord: DqliteRecord, Codable, Hashab
     }
 
     static var dqliteColumnNames: [String] { ["sender", "title", "body"] }
-    static var dqliteColumns: [String] { ["sender", "title", "body"] }
 }
 
 /// A row of the table `t3`.
@@ -145,5 +144,4 @@ nonisolated struct SqliteDocumentationT3Record: DqliteRecord, Codable, Hashable 
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "c"] }
-    static var dqliteColumns: [String] { ["a", "b", "c"] }
 }

@@ -23,7 +23,6 @@ nonisolated struct Documentation1Row: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["x", "y", "row_number"] }
-    static var dqliteColumns: [String] { ["x", "y", "rowNumber"] }
 }
 
 /// A row of `documentation2`.
@@ -48,7 +47,6 @@ nonisolated struct Documentation2Row: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["x", "y", "row_number() OVER win1", "rank() OVER win2"] }
-    static var dqliteColumns: [String] { ["x", "y", "rowNumberOverWin1", "rankOverWin2"] }
 }
 
 /// A row of `documentation3`.
@@ -70,7 +68,6 @@ nonisolated struct Documentation3Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "group_concat"] }
-    static var dqliteColumns: [String] { ["a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation4`.
@@ -95,7 +92,6 @@ nonisolated struct Documentation4Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["c", "a", "b", "group_concat"] }
-    static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation5`.
@@ -120,7 +116,6 @@ nonisolated struct Documentation5Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "c", "group_concat"] }
-    static var dqliteColumns: [String] { ["a", "b", "c", "groupConcat"] }
 }
 
 /// A row of `documentation6`.
@@ -145,7 +140,6 @@ nonisolated struct Documentation6Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["c", "a", "b", "group_concat"] }
-    static var dqliteColumns: [String] { ["c", "a", "b", "groupConcat"] }
 }
 
 /// A row of `documentation8`.
@@ -176,7 +170,6 @@ nonisolated struct Documentation8Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "row_number", "rank", "dense_rank", "percent_rank", "cume_dist"] }
-    static var dqliteColumns: [String] { ["a", "rowNumber", "rank", "denseRank", "percentRank", "cumeDist"] }
 }
 
 /// A row of `documentation9`.
@@ -201,7 +194,6 @@ nonisolated struct Documentation9Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "ntile_2", "ntile_4"] }
-    static var dqliteColumns: [String] { ["a", "b", "ntile2", "ntile4"] }
 }
 
 /// A row of `documentation10`.
@@ -235,7 +227,6 @@ nonisolated struct Documentation10Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["b", "lead", "lag", "first_value", "last_value", "nth_value_3"] }
-    static var dqliteColumns: [String] { ["b", "lead", "lag", "firstValue", "lastValue", "nthValue3"] }
 }
 
 /// A row of `documentation26`.
@@ -257,7 +248,6 @@ nonisolated struct Documentation26Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["rowid", "fullkey", "value"] }
-    static var dqliteColumns: [String] { ["rowid", "fullkey", "value"] }
 }
 
 /// A row of `documentation27`.
@@ -279,7 +269,6 @@ nonisolated struct Documentation27Row: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["rowid", "fullkey", "atom"] }
-    static var dqliteColumns: [String] { ["rowid", "fullkey", "atom"] }
 }
 
 /// A row of `documentation41`.
@@ -301,7 +290,6 @@ nonisolated struct Documentation41Row: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "max(c)"] }
-    static var dqliteColumns: [String] { ["a", "b", "maxC"] }
 }
 
 /// A row of `documentation42`.
@@ -326,7 +314,6 @@ nonisolated struct Documentation42Row: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["a", "b", "min(c)", "max(c)"] }
-    static var dqliteColumns: [String] { ["a", "b", "minC", "maxC"] }
 }
 
 /// A row of `documentation43`.
@@ -348,7 +335,6 @@ nonisolated struct Documentation43Row: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["column1", "column2", "column3"] }
-    static var dqliteColumns: [String] { ["column1", "column2", "column3"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct UnionOfNamesRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["name", "born"] }
-    static var dqliteColumns: [String] { ["name", "born"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -26,7 +26,6 @@ nonisolated struct UntypedColumnsRow: DqliteRecord, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["fee", "note", "settings", "days"] }
-    static var dqliteColumns: [String] { ["fee", "note", "settings", "days"] }
 }
 
 nonisolated extension DqliteQueryable {

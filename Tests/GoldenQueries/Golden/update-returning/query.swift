@@ -23,7 +23,6 @@ nonisolated struct UpdateReturningRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "pages", "double"] }
-    static var dqliteColumns: [String] { ["id", "pages", "double"] }
 }
 
 nonisolated extension DqliteQueryable {

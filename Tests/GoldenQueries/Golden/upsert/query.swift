@@ -20,7 +20,6 @@ nonisolated struct UpsertRow: DqliteCodableRecord {
     }
 
     static var dqliteColumnNames: [String] { ["due", "reader"] }
-    static var dqliteColumns: [String] { ["due", "reader"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -20,7 +20,6 @@ nonisolated struct ConstantsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["column1", "column2"] }
-    static var dqliteColumns: [String] { ["column1", "column2"] }
 }
 
 nonisolated extension DqliteQueryable {

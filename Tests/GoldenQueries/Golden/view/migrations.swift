@@ -23,7 +23,6 @@ nonisolated struct ViewCheapBookRecord: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["id", "title", "price"] }
-    static var dqliteColumns: [String] { ["id", "title", "price"] }
 }
 
 nonisolated extension ViewCheapBookRecord: Identifiable {}

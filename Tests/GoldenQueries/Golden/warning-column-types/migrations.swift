@@ -122,10 +122,6 @@ nonisolated struct WarningColumnTypesEventRecord: DqliteCodableRecord {
         "id", "seconds", "day", "precise", "iso", "julian", "empty", "token", "done", "created", "price", "as_text",
         "other_unit", "right_date", "right_seconds", "right_price", "accepted"
     ] }
-    static var dqliteColumns: [String] { [
-        "id", "seconds", "day", "precise", "iso", "julian", "empty", "token", "done", "created", "price", "asText",
-        "otherUnit", "rightDate", "rightSeconds", "rightPrice", "accepted"
-    ] }
 }
 
 nonisolated extension WarningColumnTypesEventRecord: Identifiable {}

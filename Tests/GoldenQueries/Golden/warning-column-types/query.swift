@@ -27,7 +27,6 @@ nonisolated struct EventTextsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["event", "typed"] }
-    static var dqliteColumns: [String] { ["event", "typed"] }
 }
 
 nonisolated extension DqliteQueryable {

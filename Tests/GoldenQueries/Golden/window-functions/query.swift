@@ -32,7 +32,6 @@ nonisolated struct WindowFunctionsRow: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["title", "number", "previous", "sum", "first", "quarter"] }
-    static var dqliteColumns: [String] { ["title", "number", "previous", "sum", "first", "quarter"] }
 }
 
 nonisolated extension DqliteQueryable {

@@ -44,5 +44,4 @@ nonisolated struct WithoutRowidCityRecord: DqliteRecord, Codable, Hashable {
     }
 
     static var dqliteColumnNames: [String] { ["name", "code", "area"] }
-    static var dqliteColumns: [String] { ["name", "code", "area"] }
 }
