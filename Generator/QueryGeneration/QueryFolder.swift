@@ -1,3 +1,9 @@
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
 #if canImport(Darwin)
     internal import Darwin
 #elseif canImport(Glibc)
@@ -111,7 +117,14 @@ package struct QueryFolder: Sendable {
     }
 
     private static func read(_ entry: FolderListing.Entry) throws(FileError) -> SourceFile {
-        SourceFile(entry, bytes: try self.bytes(entry.path))
+        var encoding = String.Encoding.utf8
+        do {
+            return SourceFile(entry, bytes: Array(try String(contentsOfFile: entry.path, usedEncoding: &encoding).utf8))
+        } catch {
+            // Foundation's error has no position. ``SourceFile/checkEncoding(_:advice:)`` reports it from the bytes.
+            return SourceFile(
+                entry, bytes: Array(try self.bytes(entry.path).trimmingPrefix(TextEncoding.byteOrderMark)))
+        }
     }
 
     private static func bytes(_ path: String) throws(FileError) -> [UInt8] {

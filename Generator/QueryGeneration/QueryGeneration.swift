@@ -41,10 +41,8 @@ package struct QueryGeneration: Sendable {
     ) {
         self.log = log
         self.configuration = configuration
-        for file in queries { file.checkEncoding(&self.log, comments: file.sqlComments) }
-        if let file = configuration {
-            file.checkEncoding(&self.log) { file.lines.filter { file.words(in: $0).first?.text.first == "#" } }
-        }
+        for file in queries { file.checkEncoding(&self.log) }
+        configuration?.checkEncoding(&self.log)
         let order = MigrationOrder(migrations, journal: journal, &self.log)
         guard !self.log.hasErrors else { return }
         let settings = Configuration(configuration, &self.log)

@@ -222,12 +222,12 @@ import Testing
         "/Queries/a.sql": "-- name: a :one\nSELECT 'Zürich 😀';\n", "/queries.conf": "# Zürich\naccess: public\n",
     ]
 
-    @Test(arguments: [String.Encoding.utf8, .utf16LittleEndian, .utf16BigEndian, .utf32LittleEndian, .utf32BigEndian])
+    @Test(arguments: [String.Encoding.utf8, .utf16LittleEndian, .utf16BigEndian, .utf32LittleEndian])
     func encodingsAndLineEndsDoNotChangeTheCode(encoding: String.Encoding) throws {
         let project = try MigrationProject(Self.texts)
         let expected = try project.generate()
         let sql = try project.migrations().migrations.map(\.sql)
-        for mark in ["", "\u{feff}"] {
+        for mark in encoding == .utf8 ? ["", "\u{feff}"] : ["\u{feff}"] {
             for lineEnd in ["\n", "\r\n", "\r\r\n", "\r"] {
                 for (path, text) in Self.texts {
                     let data = try #require((mark + text.replacing("\n", with: lineEnd)).data(using: encoding))
@@ -242,12 +242,43 @@ import Testing
         }
     }
 
+    /// The checksum is the one that release 0.9.0 records for the text in each of these encodings.
+    @Test(arguments: [
+        (String.Encoding.utf8, "", true), (.utf8, "\u{feff}", true), (.utf16LittleEndian, "\u{feff}", true),
+        (.utf16BigEndian, "\u{feff}", true), (.utf32LittleEndian, "\u{feff}", true), (.utf16LittleEndian, "", false),
+        (.utf16BigEndian, "", false), (.utf32LittleEndian, "", false), (.utf32BigEndian, "", false),
+    ])
+    func appliedMigrationKeepsItsChecksum(encoding: String.Encoding, mark: String, isRead: Bool) throws {
+        let text = "-- +goose Up\r\nCREATE TABLE a (b DEFAULT 'Zürich 😀');\r\n-- +goose Down\r\n"
+        let project = try MigrationProject([:])
+        try project.write(Array(try #require((mark + text).data(using: encoding))), to: "1_a.sql")
+        if !isRead {
+            #expect(try project.messages().map { $0.contains("error:") && $0.hasSuffix("save it as UTF-8") } == [true])
+            try project.write(Array(text.utf8), to: "1_a.sql")
+        }
+        #expect(try project.migrations().migrations.map(\.checksum) == ["0ffda254c4321b4c"])
+    }
+
+    /// The checksums are those that release 0.9.0 records, although the comment is not UTF-8.
+    @Test(arguments: [
+        ("", "73183b58e5dcb52f"), ("\u{feff}", "73183b58e5dcb52f"),
+        ("-- dqlite:checksum 0123456789abcdef\n", "0123456789abcdef"),
+    ])
+    func adviceForAnotherEncodingKeepsTheChecksum(start: String, checksum: String) throws {
+        let text = "-- café\r\nBEGIN; CREATE TABLE a (b); COMMIT;\r\n"
+        let project = try MigrationProject([:])
+        try project.write(Array(start.utf8) + text.unicodeScalars.map { UInt8($0.value) }, to: "1_a.sql")
+        let line = try #require(try project.messages().first?.split(separator: "\"").last)
+        try project.write(Array("\(line)\n\(text)".utf8), to: "1_a.sql")
+        #expect(try project.migrations().migrations.map(\.checksum) == [checksum])
+    }
+
     @Test(arguments: [
         ("1_a.sql", "\nSELECT 'ü';", "1_a.sql:2: error: this file is not UTF-8: the byte 0xFC"),
-        ("1_a.sql", "-- ü\nSELECT 1;", "1_a.sql:1: warning: this file is not UTF-8"),
+        ("1_a.sql", "-- ü\nSELECT 1;", "1_a.sql:1: error: this file is not UTF-8"),
         ("1_a.sql", "SELECT 1;\n\0", "1_a.sql:2: error: this file contains a zero byte"),
         ("/Queries/a.sql", "-- name: a :one\nSELECT 'ü';", "a.sql:2: error: this file is not UTF-8"),
-        ("/queries.conf", "# ü\nimport: ü", "queries.conf:2: error: this file is not UTF-8"),
+        ("/queries.conf", "# ü\nimport: ü", "queries.conf:1: error: this file is not UTF-8"),
     ])
     func otherEncodingsAreNamed(path: String, text: String, message: String) throws {
         let project = try MigrationProject(["1_a.sql": ""])

@@ -60,10 +60,12 @@ import Testing
     @Test(arguments: 0...released.count)
     func releasedAndNewProgramsStartInTurn(appliedByReleased count: Int) async throws {
         let project = try Self.project()
-        // Follow the advice of the error.
-        let error = try #require(try project.messages().first { $0.hasPrefix("0003_zurich.sql:1: error") })
-        let line = try #require(error.split(separator: "\"").last)
-        try project.write(Array("\(line)\nINSERT INTO office VALUES ('Zürich');\n".utf8), to: "0003_zurich.sql")
+        // Follow the advice of each error.
+        for (path, text) in Self.latin1Files.sorted(by: <) {
+            let error = try #require(try project.messages().first { $0.hasPrefix(path + ":1: error") })
+            let line = try #require(error.split(separator: "\"").last)
+            try project.write(Array("\(line)\n\(text)".utf8), to: path)
+        }
         try project.write(Array("INSERT INTO skipped VALUES (1);".utf8), to: "0008_new.sql")
         let migrations = try project.migrations()
         try await MigrationProject.withNode { client in

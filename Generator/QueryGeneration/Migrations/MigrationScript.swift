@@ -30,13 +30,11 @@ struct MigrationScript {
         }
         self.sql = SQLText(file, tokens)
         self.edits = sections.map { ($0, "") }
-        let advice = "; if a database has applied it, also add the line \"-- dqlite:checksum \(self.checksum)\""
-        file.checkEncoding(&log, advice: advice) {
-            (sections + tokens.filter { $0.kind == .comment }.map(\.range)).sorted { $0.lowerBound < $1.lowerBound }
-        }
-        file.checkInvisibleCharacters(in: tokens.filter { $0.kind != .comment }, &log)
         if let last = tokens.last, last.kind == .comment, !last.isClosed { throw last.unclosed }
         try self.readComments(tokens, hasPlaceholders: migration.isFlyway, &log)
+        let advice = "; if a database has applied it, it also needs the line \"-- dqlite:checksum \(self.checksum)\""
+        file.checkEncoding(&log, advice: advice)
+        file.checkInvisibleCharacters(in: tokens.filter { $0.kind != .comment }, &log)
     }
 
     /// The SQL for the generated program.

@@ -13,11 +13,10 @@ package struct SourceFile: Sendable {
     /// For settings from Git, their path in the working tree, which has the extensions that Git does not track.
     var workingPath: String?
 
-    /// Creates a file from text in UTF-8, UTF-16, or UTF-32.
     package init(path: String, bytes: [UInt8]) {
         self.path = path
-        self.original = TextEncoding.utf8(from: bytes)
-        self.bytes = TextEncoding.normalized(self.original)
+        self.original = bytes
+        self.bytes = TextEncoding.normalized(bytes)
     }
 
     package init(path: String, text: String) { self.init(path: path, bytes: Array(text.utf8)) }
@@ -32,33 +31,21 @@ package struct SourceFile: Sendable {
     /// The name of the file after those of its subfolders, which is unique among the query files.
     var qualifiedName: String { FolderListing.qualifiedName(self.name, in: self.subfolders) }
 
-    /// Reports the first bytes that are not text. They cause only a warning if they are all in comments.
+    /// Reports the first byte that is not text.
     ///
-    /// - Parameters:
-    ///   - advice: Text to append to the message.
-    ///   - comments: The ranges of the comments, in order.
-    func checkEncoding(_ diagnostics: inout Diagnostics, advice: String = "", comments: () -> [Range<Int>]) {
+    /// - Parameter advice: What else to do after converting a file with invalid bytes, which changes its characters.
+    func checkEncoding(_ diagnostics: inout Diagnostics, advice: String = "") {
         if let offset = self.bytes.firstIndex(of: 0) {
-            return diagnostics.error(
-                self, offset, "this file contains a zero byte, so it is not text or is damaged UTF-16; save it as UTF-8"
-            )
+            diagnostics.error(
+                self, offset,
+                "this file contains a zero byte, so it may be UTF-16 without a byte order mark, UTF-32, or no text; "
+                    + "save it as UTF-8")
+        } else if let offset = TextEncoding.firstInvalidOffset(in: self.bytes) {
+            diagnostics.error(
+                self, offset,
+                "this file is not UTF-8: the byte 0x\(String(self.bytes[offset], radix: 16, uppercase: true)) "
+                    + "may be Windows-1252, Latin-1, or another encoding; save the file as UTF-8\(advice)")
         }
-        let invalid = TextEncoding.invalidOffsets(in: self.bytes)
-        guard let first = invalid.first else { return }
-        var comments = comments()[...]
-        let inCode = invalid.first { offset in
-            comments = comments.drop { $0.upperBound <= offset }
-            return comments.first?.contains(offset) != true
-        }
-        let message =
-            "this file is not UTF-8: the byte 0x\(String(self.bytes[inCode ?? first], radix: 16, uppercase: true)) "
-            + "may be Windows-1252, Latin-1, or another encoding; save the file as UTF-8\(advice)"
-        if let inCode { diagnostics.error(self, inCode, message) } else { diagnostics.warning(self, first, message) }
-    }
-
-    /// Returns the ranges of the comments, if the file contains SQL.
-    func sqlComments() -> [Range<Int>] {
-        Token.all(in: self.bytes, 0..<self.bytes.count).filter { $0.kind == .comment }.map(\.range)
     }
 
     /// The lines, without line breaks.
