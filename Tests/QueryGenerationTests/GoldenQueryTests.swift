@@ -32,7 +32,7 @@ import Testing
         try Self.expect(messages, in: folder.appending(path: "messages.txt"))
         let code = result.files.first { $0.name == QueryGeneration.outputName("query") }?.text ?? ""
         var schema = result.files.first { $0.name == QueryGeneration.outputName("Migrations") }?.text ?? ""
-        // All cases are compiled in one module, so the names of their migrations and of their tables' structs must differ.
+        // All cases are compiled in one module, so their migrations and their tables' structs need unique names.
         let prefix = name.split(separator: "-").map(\.capitalized).joined()
         let tables = schema.matches(of: /(?:struct|typealias) (\w+Record)\b/.wordBoundaryKind(.simple)).map(\.1)
         func withUniqueNames(_ text: String) -> String {

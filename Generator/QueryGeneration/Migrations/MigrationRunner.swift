@@ -5,7 +5,7 @@ struct MigrationRunner {
     /// Views and foreign keys that refer to something that does not exist, with the migration that caused this. A later
     /// migration can still repair them.
     private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
-    private var defaults = ColumnDefaults()
+    private var columnDefaults = ColumnDefaults()
     var limits = MigrationLimits()
     var losses = RebuildLosses()
     private var strings = QuotedStrings()
@@ -41,7 +41,7 @@ struct MigrationRunner {
     /// - Returns: `true` if all migrations were applied.
     mutating func run(_ files: [MigrationFile], _ diagnostics: inout Diagnostics) -> Bool {
         // A default can be the reason why a migration fails.
-        defer { self.defaults.report(self.database, &diagnostics) }
+        defer { self.columnDefaults.report(self.database, &diagnostics) }
         for file in files {
             ErrorOutput.begin(file.source, at: 0)
             do throws(Mistake) { try self.apply(file, &diagnostics) } catch {
@@ -129,7 +129,7 @@ struct MigrationRunner {
                 }
             }
         }
-        if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.defaults.check(sql, first..<end, self.database) }
+        if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.columnDefaults.check(sql, first..<end, self.database) }
         return end
     }
 

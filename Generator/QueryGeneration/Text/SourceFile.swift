@@ -33,7 +33,7 @@ package struct SourceFile: Sendable {
 
     /// Reports the first byte that is not text.
     ///
-    /// - Parameter advice: What else to do after converting a file with invalid bytes, which changes its characters.
+    /// - Parameter advice: A further step after converting a file with invalid bytes, which changes its characters.
     func checkEncoding(_ diagnostics: inout Diagnostics, advice: String = "") {
         if let offset = self.bytes.firstIndex(of: 0) {
             diagnostics.error(
