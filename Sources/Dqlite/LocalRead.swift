@@ -25,7 +25,7 @@ struct LocalRead: ImmediateRead {
         }
     }
 
-    func columns(named names: [String]) -> AnyObject { DqliteColumns(names: names, sql: self.query.sql) }
+    func columns(named names: [String]) -> AnyObject { DqliteColumns(names: names) }
 
     func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> AnyObject {
         // The engine passes an object that `columns(named:)` has returned.

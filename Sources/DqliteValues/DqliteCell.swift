@@ -97,17 +97,14 @@ public final class DqliteColumns: Sendable {
     /// the dqlite encoding.
     public let declaredTypes: [String]?
 
-    /// The statement that has returned the columns, if there is one.
-    package let sql: String?
     /// The last type of record that was found to read these columns in order.
     package let recordInOrder: Atomic<ObjectIdentifier?> = Atomic(nil)
     /// The last type of record that needs another order, and the index of the column for each of its properties.
     package let reorderedRecord: Mutex<(type: ObjectIdentifier, indexes: [Int])?> = Mutex(nil)
 
-    package init(names: [String], declaredTypes: [String]? = nil, sql: String? = nil) {
+    package init(names: [String], declaredTypes: [String]? = nil) {
         self.names = names
         self.declaredTypes = declaredTypes
-        self.sql = sql
     }
 
     /// The number of columns.

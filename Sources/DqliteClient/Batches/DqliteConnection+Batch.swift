@@ -86,7 +86,7 @@ extension DqliteBatch {
             let outputs = try zip(self.elements, rows).map { element, row in
                 let (changes, rowID, bytes) = try row.decode((Int64, Int64, ByteBuffer?).self)
                 var (reader, rows) = (RowReader(encoding: .protobuf), [DqliteRow]())
-                if let bytes { try reader.begin(bytes, of: element.query.sql) }
+                if let bytes { try reader.begin(bytes) }
                 while let row = try reader.next() { rows.append(row) }
                 let result = DqliteExecuteResult(lastInsertRowID: rowID, changes: changes)
                 return DqliteBatchOutput(result: result, rows: rows, element: element, outcome: outcome)

@@ -123,7 +123,7 @@ final class RowIterator {
 
     private func begin(_ part: ResultPart) throws(DqliteError) {
         self.current = part
-        try self.checked { reader throws(WireError) in try reader.begin(part.body, of: self.origin?.sql) }
+        try self.checked { reader throws(WireError) in try reader.begin(part.body) }
         if self.wantsDigest { self.digest = try self.checked { _ throws(WireError) in try Self.digest(in: part.body) } }
         if let job, let response = try? part.body.protobufMessage(RowsResponse.self) {
             job.note(response, isCommitted: self.outcome == .committed)

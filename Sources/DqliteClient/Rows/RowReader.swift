@@ -20,7 +20,7 @@ struct RowReader {
     }
 
     /// Continues with the first row of the next part.
-    mutating func begin(_ part: ByteBuffer, of sql: String? = nil) throws(WireError) {
+    mutating func begin(_ part: ByteBuffer) throws(WireError) {
         let encoding = self.encoding
         let known = self.columns?.count
         let (names, offset) = try part.withReadableMemory { bytes throws(WireError) -> ([String]?, Int) in
@@ -42,7 +42,7 @@ struct RowReader {
             return (names, cursor.offset)
         }
         let types = try self.declaredTypes(in: part, size: offset, count: names?.count)
-        let columns = self.columns ?? DqliteColumns(names: names ?? [], declaredTypes: types, sql: sql)
+        let columns = self.columns ?? DqliteColumns(names: names ?? [], declaredTypes: types)
         self.columns = columns
         self.part = part
         self.memory = RowMemory(columns: columns, part: part, encoding: encoding)
