@@ -59,7 +59,8 @@ struct Validation {
 
     /// Type names that the generator, its target modules, or the generated files already use.
     private static let takenTypes: Set<String> = [
-        "Any", "Array", "Bool", "ByteBuffer", "Character", "Collection", "Comparable", "CustomStringConvertible", "Date",
+        "Any", "Array", "Bool", "ByteBuffer", "Character", "Collection", "Comparable", "CustomStringConvertible",
+        "Date",
         "Double", "DqliteMessage",
         "DqliteRowsEncoder", "Duration", "Equatable", "Error", "Float", "FrameHeader", "Hashable", "Hasher", "Int",
         "Int32", "Int64", "Logger", "MessageKind", "Never", "Optional", "ParameterCursor", "ProtobufKey",

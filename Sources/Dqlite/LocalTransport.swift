@@ -218,8 +218,7 @@ final class LocalTransport: LinkTransport {
         return nil
     }
 
-    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.Body?
-    {
+    private func startStatement(_ job: Job, _ kind: RequestKind, in slot: Slot) throws(EngineError) -> Response.Body? {
         let sink = try self.sessions.withLock { sessions throws(EngineError) in
             let former = sessions.slots[slot]
             let sink = try sessions.slots.sink(for: job.envelope, in: slot, make: self.makeSink)

@@ -32,7 +32,8 @@ package struct ClusterCosts: Sendable {
 
     mutating func add(_ result: Result<ListCostsResponse, DqliteError>, of address: String) {
         switch result {
-        case .failure(let error): self.members.append(Member(address: address, problem: DqliteCluster.reason(for: error)))
+        case .failure(let error):
+            self.members.append(Member(address: address, problem: DqliteCluster.reason(for: error)))
         case .success(let response):
             self.members.append(Member(address: address, period: .milliseconds(response.ageMilliseconds)))
             self.total.add(response.total)
