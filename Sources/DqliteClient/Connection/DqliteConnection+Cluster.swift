@@ -53,14 +53,14 @@ extension DqliteConnection {
     ///   - options: Overrides for this call.
     ///   - file: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
-    package func transferLeadership(
+    public func transferLeadership(
         to id: UInt64? = nil, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
         _ = try await self.ask(TransferRequest(serverID: id ?? 0), options, file, line)
     }
 
     /// Adds a node to the cluster as a spare, which receives no data. This node must be the leader.
-    package func addMember(
+    public func addMember(
         _ id: UInt64, at address: DqliteAddress, options: DqliteCallOptions = .defaults, file: String = #fileID,
         line: Int = #line
     ) async throws(DqliteError) {
@@ -78,7 +78,7 @@ extension DqliteConnection {
     }
 
     /// Removes a member from the cluster, even if it is not running. This node must be the leader.
-    package func removeMember(
+    public func removeMember(
         _ id: UInt64, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
         _ = try await self.ask(RemoveRequest(serverID: id), options, file, line)
