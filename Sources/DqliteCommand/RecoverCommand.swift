@@ -17,8 +17,7 @@ struct RecoverCommand: AsyncParsableCommand {
 
             With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \
             an empty data directory. A node with ID 1 also needs --join, because it would otherwise create a cluster \
-            of its own. The cluster has a leader once a majority of its members runs. With several members, it has the \
-            newest version, so all of them need this release.
+            of its own. The cluster has a leader once a majority of its members runs.
             """)
 
     @Option(help: "The directory of the node's data.")

@@ -26,7 +26,7 @@ struct UpgradeCommand: AsyncParsableCommand {
     func run() async throws {
         let version = try await self.cluster.withConnection { connection in
             // An older leader succeeds if the cluster has the newest version that it knows.
-            let version = try await connection.raiseClusterVersion() ?? 2
+            let version = try await connection.raiseClusterVersion()
             if version >= DqliteNode.formats.upperBound { return version }
             let address = try await connection.leader()?.address.description
             throw OldLeader(address: address ?? "an unknown address", version: version)

@@ -54,9 +54,6 @@ extension DqliteCluster {
     public func assign(_ role: DqliteRole, to id: UInt64, isAutomatic: Bool = false) async throws(DqliteError) {
         let status = try await self.statusWithLeader()
         let member = try status.member(id)
-        if isAutomatic, status.version ?? 2 < 3, member.role == role {
-            throw Self.refusal(#"only a cluster of version 3 changes roles by itself; run "dqlite upgrade" first"#)
-        }
         if role == .voter, member.role != .voter {
             if member.health == .down {
                 throw Self.refusal("\(member.name) cannot become a voter, because \(member.problem ?? "it is down")")

@@ -92,7 +92,7 @@ extension DqliteConnection {
     @discardableResult
     public func raiseClusterVersion(
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
-    ) async throws(DqliteError) -> Int? {
+    ) async throws(DqliteError) -> Int {
         Int(clamping: try await self.ask(RaiseVersionRequest(), options, file, line).version)
     }
 

@@ -45,7 +45,8 @@ struct SecretUpgradeTests {
             _ = try greeting.receive(&sent, reply: &received)
             let other = Array(greeting.hello.readableBytesView)
             let frames = try self.hello() + other
-            guard try Array(received.readableBytesView) == other + self.proof(2, frames) else { return false }
+            let expected = SHA256.code([2] + frames, key: Array(self.key.utf8))
+            guard Array(received.readableBytesView).firstRange(of: expected) != nil else { return false }
             sent = ByteBuffer(bytes: try self.proof(1, frames))
             return try greeting.receive(&sent, reply: &received)
         }
@@ -61,12 +62,20 @@ struct SecretUpgradeTests {
     }
 
     @Test(arguments: ["", "\n", "\r\n", "\n\n"])
-    func nodeOffersPlainFormAndAcceptsWrittenOne(ending: String) throws {
+    func nodeOffersPlainFormAndWrittenOne(ending: String) throws {
         let greeter = try Self.greeter(1, Self.secret + ending)
         for key in [Self.secret + ending, Self.secret, Self.secret + "\n", Self.secret + "\r\n"] {
             #expect(try OtherNode(key: key).accepts(greeter))
-            #expect(try OtherNode(key: key).connects(to: greeter) == (key == Self.secret))
+            #expect(try OtherNode(key: key).connects(to: greeter) == [Self.secret, Self.secret + ending].contains(key))
         }
+    }
+
+    @Test func settingsFileMatchesAVariableThatHasKeptItsQuotes() throws {
+        let quoted = "\"\(Self.secret)\""
+        var node = Greeter.Node(id: 1, address: "127.0.0.1:1", directory: DirectoryID(rawValue: 1))
+        node.secret = ClusterSecret(Array(Self.secret.utf8), writtenAs: Array(quoted.utf8))
+        let greeter = Greeter(node, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        #expect(try OtherNode(key: quoted).connects(to: greeter) && OtherNode(key: quoted).accepts(greeter))
     }
 
     @Test(arguments: ["", "\n", "0123456789abcde", "0123456789abcdefg", "0123456789abcdef "])

@@ -1,12 +1,12 @@
 /// The secret of a cluster, and the forms in which other nodes may use it.
 ///
-/// A node offers only the plain form. A node of 0.9.0 offers a variable exactly as it is written, with a line break at
-/// its end, or with its quotes in a settings file, so those forms are accepted too.
+/// The same line of settings can give two nodes different text: a settings file drops its quotes, but Docker's
+/// `--env-file` keeps them. A node of 0.9.0 also offers a variable with the line break at its end.
 package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectable {
     static let minimumSize = 16
 
     let bytes: [UInt8]
-    /// The form that a node of 0.9.0 offers with the same settings.
+    /// The setting exactly as it is written.
     let written: [UInt8]
     /// The secret that other nodes may still have while it is being replaced.
     var previous: [UInt8]?
@@ -16,6 +16,9 @@ package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectab
         // The secret may be long enough only as it is written.
         self.bytes = bytes.count < Self.minimumSize && self.written.count >= Self.minimumSize ? self.written : bytes
     }
+
+    /// The key of the second proof that a greeting offers, for a node that does not know the plain form.
+    var alternative: [UInt8]? { self.previous ?? (self.written == self.bytes ? nil : self.written) }
 
     /// The keys with which another node may prove that it knows the secret.
     var keys: [[UInt8]] {

@@ -78,8 +78,7 @@ package struct ClusterVerification: Sendable {
             case .success(let copy) where copy.serverID == server.serverID && copy.clusterNumber == cluster:
                 problems = copy.databases.map(\.damage).filter { !$0.isEmpty }.sorted().map { "reports that \($0)" }
                 if problems.isEmpty { reports.append(copy) }
-            case .success(CopyReport()), nil: problems = ["runs a program that cannot verify its files; upgrade it"]
-            case .success: problems = ["has no data of this cluster"]
+            case .success, nil: problems = ["has no data of this cluster"]
             }
             for problem in problems { self.report(server, problem) }
             return !problems.isEmpty

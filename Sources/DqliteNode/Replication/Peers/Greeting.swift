@@ -60,10 +60,7 @@ struct Greeting: Sendable {
                 }
                 reply.writeImmutableBuffer(self.hello)
                 var proofs = self.proof(of: .accepting, key: self.secret?.bytes)
-                // The other node may know only one of two secrets.
-                if let previous = self.secret?.previous {
-                    proofs += self.proof(of: .accepting, key: previous)
-                }
+                if let other = self.secret?.alternative { proofs += self.proof(of: .accepting, key: other) }
                 reply.writeImmutableBuffer(try Self.frame(PeerProof(proof: proofs)))
             }
         }
