@@ -40,31 +40,22 @@ static inline int dqlite_sqlite3_has_foreign_keys(sqlite3 *connection) {
     return is_on;
 }
 
-// Returns whether `PRAGMA foreign_keys = value` asks for OFF in vain. SQLite reads a boolean in a URI in the same way.
-static inline int dqlite_sqlite3_keeps_foreign_keys(sqlite3 *connection, const char *value) {
-    if (!dqlite_sqlite3_has_foreign_keys(connection) || sqlite3_get_autocommit(connection)) return 0;
-    const char *parameter[] = {"value", value};
-    const char *name = sqlite3_create_filename("", "", "", 1, parameter);
-    int asks_for_on = sqlite3_uri_boolean(name, "value", 0);
-    sqlite3_free_filename((char *)name);
-    return !asks_for_on;
+static inline int dqlite_sqlite3_has_deferred_violation(sqlite3 *connection) {
+    int current = 0;
+    int highest = 0;
+    sqlite3_db_status(connection, SQLITE_DBSTATUS_DEFERRED_FKS, &current, &highest, 0);
+    return current != 0;
 }
 
-typedef void dqlite_update_hook(void *, int, const char *, const char *, sqlite3_int64);
-typedef void dqlite_preupdate_hook(void *, sqlite3 *, int, const char *, const char *, sqlite3_int64, sqlite3_int64);
-
-// Calls one of the hooks for each changed row. Only the second sees tables WITHOUT ROWID, but some builds lack it.
-static inline void dqlite_sqlite3_watch_rows(
-    sqlite3 *connection, dqlite_update_hook *after, dqlite_preupdate_hook *before, void *context) {
-#ifndef __APPLE__
-    extern void *sqlite3_preupdate_hook(sqlite3 *, dqlite_preupdate_hook *, void *) __attribute__((weak));
-    if (sqlite3_preupdate_hook) {
-        sqlite3_preupdate_hook(connection, before, context);
-        return;
-    }
-#endif
-    (void)before;
-    sqlite3_update_hook(connection, after, context);
+// Returns 1 if SQLite takes the value of a PRAGMA for ON, 0 if for OFF, and -1 without memory. It reads a boolean in a
+// URI in the same way.
+static inline int dqlite_sqlite3_boolean(const char *value) {
+    const char *parameter[] = {"value", value};
+    const char *name = sqlite3_create_filename("", "", "", 1, parameter);
+    if (!name) return -1;
+    int is_on = sqlite3_uri_boolean(name, "value", 0);
+    sqlite3_free_filename((char *)name);
+    return is_on;
 }
 
 // Returns how many bytes of its stack the calling thread uses, compared to the outermost of its calls to this function.

@@ -22,13 +22,22 @@ struct EngineStatementTests {
         session.close()
     }
 
-    @Test("missing parameters are NULL, and surplus ones are rejected before the statement runs")
+    @Test("too few and too many parameters are rejected before the statement runs")
     func parameterCounts() throws {
         let engine = try TestEngine()
         let session = try engine.session()
         try session.exec("CREATE TABLE t (a, b)")
-        try session.exec("INSERT INTO t VALUES (?, ?)", [.integer(1)])
-        #expect(try session.query("SELECT * FROM t").rows == [[.integer(1), .null]])
+        let missing = failure { try session.exec("INSERT INTO t VALUES (?, ?)", [.integer(1)]) }
+        #expect(missing?.code == 25)
+        #expect(missing?.message == "too few parameters: the statement takes 2, but got 1")
+        #expect(
+            failure { try session.exec("INSERT INTO t VALUES (?, 1); DELETE FROM t WHERE a IS ?", [.null]) }?.code == 25
+        )
+        #expect(failure { try session.exec(session.prepare("UPDATE t SET b = ?").statementID) }?.code == 25)
+        // After a few runs, the caller's thread runs this query.
+        for _ in 0..<4 { _ = try session.query("SELECT b FROM t WHERE a IS ?", [.null]) }
+        #expect(failure { try session.query("SELECT b FROM t WHERE a IS ?") }?.code == 25)
+        #expect(try !session.query("EXPLAIN QUERY PLAN SELECT b FROM t WHERE a IS ?").rows.isEmpty)
         let error = failure { try session.exec("INSERT INTO t VALUES (?, ?)", Array(repeating: .integer(2), count: 3)) }
         #expect(error?.code == 25)
         #expect(error?.message == "column index out of range")
@@ -100,7 +109,7 @@ struct EngineStatementTests {
         try session.exec(0, [.integer(1), .text("x")])
         try session.exec(0, [.integer(2), .text("y")])
         #expect(try session.query(1, [.text("y")]).rows == [[.integer(2)]])
-        #expect(try session.query(1).rows == [])
+        #expect(try session.query(1, [.null]).rows == [])
         try session.finalize(0)
         #expect(failure { try session.finalize(0) }?.code == 12)
         #expect(failure { try session.exec(0) }?.code == 12)

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"strings"
 )
 
 const badBook = "INSERT INTO book VALUES (7)"
@@ -11,12 +12,14 @@ const badBook = "INSERT INTO book VALUES (7)"
 // commitChecks test the calls that follow a transaction that could not be committed.
 var commitChecks = []check{
 	{"writes after a failed transaction are stored", func(t *T) {
-		commit := func(statements string) func(*sql.DB) error {
+		commit := func(calls ...string) func(*sql.DB) error {
 			return func(db *sql.DB) error {
 				tx, err := db.Begin()
 				t.must(err)
 				defer tx.Rollback()
-				t.exec(tx, statements)
+				for _, call := range calls {
+					t.exec(tx, call)
+				}
 				return tx.Commit()
 			}
 		}
@@ -35,6 +38,7 @@ var commitChecks = []check{
 			{"deferred key", commit(badBook), foreignKey},
 			{"defer_foreign_keys", commit("PRAGMA defer_foreign_keys = ON; INSERT INTO review VALUES (7)"), foreignKey},
 			{"restarted transaction", commit("ROLLBACK; BEGIN IMMEDIATE; " + badBook), foreignKey},
+			{"restarted in two calls", commit("ROLLBACK", "BEGIN IMMEDIATE", badBook), foreignKey},
 			{"refused script", script("BEGIN; " + badBook + "; COMMIT"), foreignKey},
 			{"wrong script", script("BEGIN IMMEDIATE; " + badBook + "; DELETE FROM x; END;"), "no such table: x"},
 			{"savepoint", script("SAVEPOINT s; " + badBook + "; RELEASE s"), foreignKey},
@@ -69,14 +73,14 @@ var commitChecks = []check{
 		}
 	}},
 	{"ROLLBACK succeeds after a failed COMMIT", func(t *T) {
-		conn, done := t.refusedCommit("BEGIN")
+		conn, done := t.refusedCommit("BEGIN", "COMMIT")
 		defer done()
 		t.exec(conn, "ROLLBACK")
 		t.exec(conn, "INSERT INTO author VALUES (7)")
 		equal(t, "books", t.scalar(conn, "SELECT count(*) FROM book"), int64(0))
 	}},
 	{"a correction after the driver's own requests is an error", func(t *T) {
-		conn, done := t.refusedCommit("BEGIN")
+		conn, done := t.refusedCommit("BEGIN", "COMMIT")
 		defer done()
 		if _, err := conn.ExecContext(t.context(), "INSERT INTO author VALUES (7)"); !errors.Is(err, driver.ErrBadConn) {
 			t.errorf("correction: got %v, want a bad connection", err)
@@ -99,7 +103,7 @@ var commitChecks = []check{
 		equal(t, "authors", t.scalar(conn, "SELECT count(*) FROM author"), int64(1))
 	}},
 	{"a transaction of the program's own SQL can be corrected", func(t *T) {
-		conn, done := t.refusedCommit("BEGIN IMMEDIATE")
+		conn, done := t.refusedCommit("BEGIN IMMEDIATE", "END")
 		defer done()
 		t.exec(conn, "INSERT INTO author VALUES (7)")
 		t.exec(conn, "COMMIT")
@@ -108,7 +112,7 @@ var commitChecks = []check{
 		equal(t, "books", t.scalar(db, "SELECT count(*) FROM book"), int64(1))
 	}},
 	{"a connection begins its next transaction after a failed COMMIT", func(t *T) {
-		conn, done := t.refusedCommit("BEGIN")
+		conn, done := t.refusedCommit("BEGIN", "COMMIT")
 		defer done()
 		tx, err := conn.BeginTx(t.context(), nil)
 		t.must(err)
@@ -152,15 +156,71 @@ var commitChecks = []check{
 		t.fails("script", err, 1, "duplicate column name")
 		equal(t, "jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
 	}},
-	{"a migration that turns foreign keys off too late loses no row", func(t *T) {
+	{"a migration can turn foreign keys off in its transaction", func(t *T) {
 		db := t.shelves()
 		defer db.Close()
 		tx, err := db.Begin()
 		t.must(err)
-		_, err = tx.Exec("PRAGMA foreign_keys = OFF;" + rebuildShelves)
-		t.fails("rebuild", err, 787, "before BEGIN")
-		t.must(tx.Rollback())
+		t.exec(tx, "PRAGMA foreign_keys = OFF;"+rebuildShelves)
+		t.must(tx.Commit())
 		equal(t, "jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
+		equal(t, "keys", t.scalar(db, "PRAGMA foreign_keys"), int64(1))
+	}},
+	{"a migration that leaves foreign keys on loses no row", func(t *T) {
+		db := t.shelves()
+		defer db.Close()
+		tx, err := db.Begin()
+		t.must(err)
+		t.exec(tx, rebuildShelves)
+		t.fails("COMMIT", tx.Commit(), 787, "PRAGMA foreign_keys = OFF")
+		equal(t, "jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(1))
+	}},
+	{"a transaction that an error has ended commits nothing more", func(t *T) {
+		for _, commits := range []bool{false, true} {
+			db := t.shelves()
+			tx, err := db.Begin()
+			t.must(err)
+			for _, id := range []int{2, 1, 3, 4} {
+				_, err := tx.Exec("INSERT OR ROLLBACK INTO shelf VALUES (?, 'new')", id)
+				equal(t, "success", err == nil, id == 2)
+			}
+			if commits {
+				equal(t, "COMMIT fails", tx.Commit() != nil, true)
+			} else {
+				equal(t, "ROLLBACK", tx.Rollback(), nil)
+			}
+			equal(t, "shelves", t.scalar(db, "SELECT count(*) FROM shelf"), int64(1))
+			db.Close()
+		}
+	}},
+	{"a failed script leaves no setting behind", func(t *T) {
+		const change = `PRAGMA foreign_keys = OFF; PRAGMA case_sensitive_like = ON; PRAGMA secure_delete = OFF;
+			PRAGMA busy_timeout = 1; PRAGMA ignore_check_constraints = ON; PRAGMA cache_size = 7;`
+		const settings = `SELECT foreign_keys || ('a' LIKE 'A') || secure_delete || ignore_check_constraints || cache_size
+			FROM pragma_foreign_keys, pragma_secure_delete, pragma_ignore_check_constraints, pragma_cache_size`
+		const fails = "INSERT INTO shelf VALUES (1, 'again');"
+		for _, script := range []string{fails, "BEGIN;" + fails + "COMMIT;"} {
+			for _, earlier := range []string{"SELECT 1", "PRAGMA cache_size = 99"} {
+				db := t.shelves()
+				t.exec(db, earlier)
+				expected := t.scalar(db, settings)
+				for attempt := 0; attempt < 2; attempt++ {
+					_, err := db.Exec(change + script + "PRAGMA foreign_keys = ON")
+					t.fails(script, err, 1555, "UNIQUE")
+					tx, err := db.Begin()
+					t.must(err)
+					equal(t, script+" settings", t.scalar(tx, settings), expected)
+					equal(t, script+" timeout", t.scalar(tx, "PRAGMA busy_timeout"), int64(5000))
+					t.must(tx.Rollback())
+				}
+				if !strings.HasPrefix(earlier, "PRAGMA") {
+					_, _ = db.Exec(change + script)
+				}
+				t.exec(db, "DELETE FROM shelf")
+				equal(t, script+" jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(0))
+				db.Close()
+			}
+		}
 	}},
 }
 
@@ -192,12 +252,12 @@ func (t *T) library() *sql.DB {
 }
 
 // refusedCommit returns a connection whose COMMIT has just failed because of a deferred key.
-func (t *T) refusedCommit(begin string) (*sql.Conn, func()) {
+func (t *T) refusedCommit(begin, commit string) (*sql.Conn, func()) {
 	t.library().Close()
 	conn, done := t.conn("commits.db")
 	t.exec(conn, begin)
 	t.exec(conn, badBook)
-	_, err := conn.ExecContext(t.context(), "COMMIT")
-	t.fails("COMMIT", err, 787, "FOREIGN KEY")
+	_, err := conn.ExecContext(t.context(), commit)
+	t.fails(commit, err, 787, "FOREIGN KEY")
 	return conn, done
 }

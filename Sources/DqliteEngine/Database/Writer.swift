@@ -12,6 +12,7 @@ final class Writer: @unchecked Sendable {
     let generation: UInt64
     /// Whether the connection has TEMP objects or changed settings, or has shown its `data_version`.
     var hasOwnState = false
+    var keys = TransactionKeys()
     #if PlantedDefects
         /// See ``EngineDefects/trustsSnapshotBeforeItOpens``.
         var trustsSnapshot = false
@@ -82,6 +83,7 @@ final class Writer: @unchecked Sendable {
     func clean() -> Bool {
         let connection = self.connection
         guard !connection.authorizer.hasAllowedState, connection.isIdle else { return false }
+        self.forgetEndedTransaction()
         // The session may have been stopped.
         connection.progress.stopFlag = StopFlag()
         if exchange(&connection.authorizer.hasAllowedQueryOnly, with: false) {

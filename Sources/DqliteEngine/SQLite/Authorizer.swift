@@ -23,6 +23,10 @@ final class Authorizer {
         var restoresDump: Bool?
         /// Whether the statement is `PRAGMA defer_reindex`.
         var defersReindex = false
+        /// The value of a `PRAGMA foreign_keys` in a transaction.
+        var keysOfTransaction: Bool?
+        /// The tables of a DROP TABLE, unless it drops a virtual table.
+        var drop: RowsAtRisk.Drop?
         /// The name of the table or virtual table that the statement creates.
         var createdTable: String?
         /// The table of an ALTER TABLE.
@@ -43,6 +47,8 @@ final class Authorizer {
         var hasWritingTrigger = false
         /// Whether the statement is BEGIN, COMMIT, ROLLBACK, SAVEPOINT, or RELEASE.
         var isTransactionControl = false
+        /// Whether the statement is SAVEPOINT.
+        var isSavepoint = false
         /// Whether the statement may commit a transaction, because it is COMMIT, END, or RELEASE.
         var mayCommit = false
         /// Whether the statement changes TEMP objects.
@@ -72,7 +78,6 @@ final class Authorizer {
     var rejection: String?
     var findings = Findings()
     var changedTables = ChangedTables()
-    let keyGuard = ForeignKeyGuard()
     var usedNames = UsedNames()
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
@@ -84,12 +89,9 @@ final class Authorizer {
     /// they appear while a statement runs, because its traits do not show them.
     var stateChanges: UInt64 = 0
     /// How many of these changes were of `foreign_keys`.
-    private var foreignKeyChanges: UInt64 = 0
-    /// Whether the settings or TEMP objects may differ from those of a new connection. A migration usually turns
-    /// foreign keys off and on again, so this asks SQLite for that setting.
-    var mayHaveSettings: Bool {
-        self.stateChanges > self.foreignKeyChanges || dqlite_sqlite3_has_foreign_keys(self.connection) == 0
-    }
+    var foreignKeyChanges: UInt64 = 0
+    /// A migration usually turns foreign keys off and on again, so ask SQLite for that setting.
+    var hasChangedMoreThanKeys: Bool { self.stateChanges > self.foreignKeyChanges }
     /// Whether VACUUM is running. It runs its own statements, including BEGIN and ATTACH of a database without a name,
     /// which the authorizer would otherwise reject.
     var isVacuuming = false
@@ -160,15 +162,12 @@ final class Authorizer {
     }
 
     /// Restores ``remainingSelects`` when the statement that SQLite is compiling begins to run. A virtual table can
-    /// compile one for each row of the client's statement. The ``keyGuard`` shares the trace.
-    func installTrace() {
+    /// compile one for each row of the client's statement.
+    private func installTrace() {
         sqlite3_trace_v2(
             self.connection, UInt32(SQLITE_TRACE_STMT),
-            { _, context, statement, text in
-                let authorizer = Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue()
-                if !authorizer.keyGuard.noteTrace(of: OpaquePointer(statement), text: text) {
-                    authorizer.statementBegins()
-                }
+            { _, context, _, _ in
+                Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue().statementBegins()
                 return 0
             }, Unmanaged.passUnretained(self).toOpaque())
     }
@@ -183,7 +182,7 @@ final class Authorizer {
             next = sqlite3_next_stmt(self.connection, statement)
         }
         self.remainingSelects = NestingLimit.maximumSelects
-        if self.keyGuard.watched == nil { sqlite3_trace_v2(self.connection, 0, nil, nil) }
+        sqlite3_trace_v2(self.connection, 0, nil, nil)
     }
 
     private func reject(_ reason: String) -> Bool {
@@ -209,6 +208,7 @@ final class Authorizer {
         if self.isVacuuming, action != SQLITE_ATTACH { return true }
         // Reject a recompilation here, before SQLite reads the new schema, which can take a long time.
         if self.deniesCompiling { return self.reject("the statement has to be compiled again") }
+        if self.isCompiling { self.noteDrop(action, first, database) }
         if Self.changesStatistics(action, first) { self.findings.changesStatistics = true }
         if action == SQLITE_ALTER_TABLE
             || (action == SQLITE_INSERT || action == SQLITE_DELETE) && Self.isSchemaTable(first)
@@ -287,6 +287,21 @@ final class Authorizer {
             return self.reject("DETACH is not allowed because a session has only one database")
         default:
             return self.reject("the statement needs an action that this node does not support (action \(action))")
+        }
+    }
+
+    /// SQLite reports a DROP TABLE before it compiles the actions of foreign keys, and their triggers.
+    private func noteDrop(_ action: Int32, _ name: UnsafePointer<CChar>?, _ database: UnsafePointer<CChar>?) {
+        let isDrop: Bool = action == SQLITE_DROP_TABLE || action == SQLITE_DROP_TEMP_TABLE
+        guard isDrop || (action == SQLITE_DELETE || action == SQLITE_UPDATE) && self.findings.drop != nil,
+            let name, sqlite3_strnicmp(name, "sqlite_", 7) != 0
+        else { return }
+        let table = RowsAtRisk.Drop.Table(
+            schema: Self.isTemporary(database) ? "temp" : "main", name: Array(String(cString: name).utf8))
+        if isDrop {
+            self.findings.drop = RowsAtRisk.Drop(table: table)
+        } else if table != self.findings.drop?.table, self.findings.drop?.changes[table] != true {
+            self.findings.drop?.changes[table] = action == SQLITE_DELETE
         }
     }
 
@@ -423,6 +438,7 @@ final class Authorizer {
             return self.reject("after a REINDEX, a function cannot end the transaction or use its savepoints")
         }
         self.findings.isTransactionControl = true
+        if action == SQLITE_SAVEPOINT, operation == "BEGIN" { self.findings.isSavepoint = true }
         if operation == "COMMIT" || operation == "RELEASE" { self.findings.mayCommit = true }
         return true
     }
@@ -461,6 +477,12 @@ final class Authorizer {
             return self.replacePragma(with: nil)
         case .changedTables:
             return self.replacePragma(with: self.changedTables.query)
+        case .setting where name.lowercased() == "foreign_keys" && self.isInTransaction:
+            let value: Int32 = dqlite_sqlite3_boolean(argument)
+            if value < 0 { return self.reject("out of memory") }
+            if value == 0, self.view == .committed { return self.isForOverlay() }
+            self.findings.keysOfTransaction = value != 0
+            return self.replacePragma(with: nil)
         case .setting:
             // A session with its own settings cannot use the shared read connections, so skip a PRAGMA that only sets
             // the default value.
@@ -477,10 +499,7 @@ final class Authorizer {
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
             self.countSetting(name.lowercased(), argument)
-            if name.lowercased() == "foreign_keys" {
-                self.changedTables.begin()
-                self.keyGuard.isActive = dqlite_sqlite3_keeps_foreign_keys(self.connection, argument) != 0
-            }
+            if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
             } else {
@@ -491,6 +510,9 @@ final class Authorizer {
             return self.reject(reason)
         }
     }
+
+    /// Whether the statement runs in a transaction. That of a batch begins only after its first statement is compiled.
+    private var isInTransaction: Bool { self.isInBatch || sqlite3_get_autocommit(self.connection) == 0 }
 
     private func countSetting(_ name: String, _ argument: String?) {
         // SQLite resets this one at the end of the transaction.

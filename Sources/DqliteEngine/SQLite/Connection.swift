@@ -157,6 +157,9 @@ final class Connection {
     /// Whether the open transaction may have changed TEMP objects.
     var isWritingTemporary: Bool { sqlite3_txn_state(self.handle, "temp") == SQLITE_TXN_WRITE }
 
+    /// Whether the open transaction violates a deferred foreign key.
+    var hasDeferredViolation: Bool { dqlite_sqlite3_has_deferred_violation(self.handle) != 0 }
+
     /// Whether a transaction has opened a snapshot of the database.
     var hasSnapshot: Bool { sqlite3_txn_state(self.handle, "main") != SQLITE_TXN_NONE }
 

@@ -53,10 +53,7 @@ enum PragmaPolicy {
             return .allowed(writes: true)
         case "shrink_memory":
             return .allowed(writes: false)
-        // These change only this connection.
-        case "foreign_keys", "defer_foreign_keys", "recursive_triggers", "case_sensitive_like",
-            "ignore_check_constraints", "query_only", "reverse_unordered_selects", "automatic_index", "analysis_limit",
-            "legacy_alter_table", "cell_size_check", "secure_delete", "trusted_schema":
+        case _ where self.settings.contains(name):
             return argument == nil ? .allowed(writes: false) : .setting
         // Many programs set these when they open a database, so accept them without an effect.
         case "journal_mode", "journal_size_limit", "wal_autocheckpoint", "mmap_size", "threads":
@@ -95,6 +92,13 @@ enum PragmaPolicy {
                 "PRAGMA \(name) \(reason.mayBeRead ? "cannot be set" : "is not allowed") because \(reason.text)")
         }
     }
+
+    /// The PRAGMAs that change only their own connection, and that may have any value.
+    static let settings: Set<String> = [
+        "foreign_keys", "defer_foreign_keys", "recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
+        "query_only", "reverse_unordered_selects", "automatic_index", "analysis_limit", "legacy_alter_table",
+        "cell_size_check", "secure_delete", "trusted_schema",
+    ]
 
     private static let schemaPragmas: Set<String> = [
         "table_info", "table_xinfo", "table_list", "index_list", "index_info", "index_xinfo", "foreign_key_list",

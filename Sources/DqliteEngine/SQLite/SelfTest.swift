@@ -14,7 +14,8 @@ internal import DqliteProtocol
 /// Replicates a few transactions to a second database and compares the files, before the engine trusts this SQLite
 /// library with real data.
 ///
-/// The pager relies on how SQLite writes its WAL, which may differ in another version or build.
+/// The pager relies on how SQLite writes its WAL, which may differ in another version or build. The rules for
+/// foreign keys have such assumptions too.
 enum SelfTest {
     /// - Parameter directory: The directory for the test's files if the system does not support files in memory. Memory
     ///   is better, because a node must start even if its disk is full.
@@ -70,6 +71,7 @@ enum SelfTest {
         guard size > 4096, files[1].count == size, memcmp(files[0], files[1], size) == 0 else {
             throw Self.failure("the files of leader and follower differ")
         }
+        if let problem = try Self.wrongAssumptionAboutKeys() { throw Self.failure(problem) }
     }
 
     private static func execute(_ sql: String, on pager: Pager) throws(EngineError) {

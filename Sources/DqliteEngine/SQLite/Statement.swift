@@ -54,6 +54,14 @@ final class Statement {
         static let isReindex = Traits(rawValue: 65536)
         /// The statement reads `PRAGMA data_version`, whose values are comparable only within one connection.
         static let readsDataVersion = Traits(rawValue: 131_072)
+        /// The statement is DROP TABLE.
+        static let dropsTable = Traits(rawValue: 1 << 18)
+        /// The statement is SAVEPOINT.
+        static let isSavepoint = Traits(rawValue: 1 << 19)
+        /// The statement stands for `PRAGMA foreign_keys = ON` in a transaction.
+        static let turnsKeysOn = Traits(rawValue: 1 << 20)
+        /// The same for OFF.
+        static let turnsKeysOff = Traits(rawValue: 1 << 21)
 
         /// A statement with one of these is never cached.
         static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes, .isReindex]
@@ -74,8 +82,6 @@ final class Statement {
     /// The statement without its values.
     var label = AccountLabel.none
     var immediateAccounts: ImmediateAccounts?
-    /// The authorizer whose ``ForeignKeyGuard`` has to watch the next step, if any.
-    var guardingAuthorizer: Authorizer?
     /// Whether the last run was too much work for the caller's thread.
     var isLong = false
     /// Whether each instruction of the program is brief; see ``Bytecode``.
@@ -322,6 +328,7 @@ final class Statement {
             if findings.pragma?.lowercased() == "data_version", !findings.pragmaIsOfDatabase, !findings.pragmaWrites {
                 return [.isPragma, .needsOverlay, .readsDataVersion]
             }
+            if let isOn = findings.keysOfTransaction { return [.isPragma, isOn ? .turnsKeysOn : .turnsKeysOff] }
             // SQLite reports some PRAGMAs as writing although they only read (journal_mode), and others as reading
             // although they write (optimize).
             return [.isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsOfDatabase ? [] : .needsOverlay]
@@ -331,6 +338,11 @@ final class Statement {
         if SQLText.begins(text, with: "REINDEX") { traits.formUnion([.writes, .isReindex]) }
         if SQLText.begins(text, with: "VACUUM") { traits.insert(.isVacuum) }
         if Self.definitionKeywords.contains(where: { SQLText.begins(text, with: $0) }) { traits.insert(.isDefinition) }
+        // The authorizer sees nothing of a DROP TABLE IF EXISTS whose table is newer than the connection's schema.
+        if traits.contains(.isDefinition), SQLText.begins(text, with: "DROP") {
+            let kind: SQLToken? = SQLTokens(text, from: SQLText.firstToken(in: text)).dropFirst().first { _ in true }
+            if kind?.isWord("TABLE", in: text) == true { traits.insert(.dropsTable) }
+        }
         if findings.changesTemporary, !findings.changesDatabase { traits.insert(.isTemporary) }
         if traits.contains(.writes), Self.rowKeywords.contains(where: { SQLText.begins(text, with: $0) }) {
             traits.insert(.changesRows)
@@ -342,6 +354,7 @@ final class Statement {
         // A definition raises the version of the schema itself.
         if findings.changesStatistics, !traits.contains(.isDefinition) { traits.insert(.changesStatistics) }
         if findings.isTransactionControl { traits.insert(.isTransactionControl) }
+        if findings.isSavepoint { traits.insert(.isSavepoint) }
         if findings.mayCommit { traits.insert(.mayCommit) }
         if findings.changesTemporary { traits.insert(.changesTemporary) }
         if !traits.isDisjoint(with: [.writes, .isTransactionControl, .isVacuum, .changesTemporary])
@@ -372,10 +385,7 @@ final class Statement {
     }()
 
     /// Runs one step, and returns SQLITE_ROW, SQLITE_DONE, or an error code.
-    func step() -> Int32 {
-        guard let authorizer = self.guardingAuthorizer.take() else { return sqlite3_step(self.handle) }
-        return authorizer.keyGuard.step(self.handle, authorizer: authorizer)
-    }
+    func step() -> Int32 { sqlite3_step(self.handle) }
 
     /// Resets the statement for the next run, and clears its parameters, because their memory may be freed.
     ///

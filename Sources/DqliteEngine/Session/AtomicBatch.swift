@@ -28,6 +28,8 @@ struct AtomicBatch {
     private(set) var size = Self.rowOverhead
     /// The open scope, or `nil` before the first statement and after the last.
     var scope: Scope?
+    /// The state of the surrounding transaction before the batch, which a failure restores.
+    var earlierKeys = Writer.TransactionKeys()
 
     /// Decodes a request. The statements point into its bytes.
     init(_ bytes: UnsafeRawBufferPointer, _ context: RequestContext) throws(EngineError) {

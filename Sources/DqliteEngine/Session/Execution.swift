@@ -72,6 +72,8 @@ final class Execution: @unchecked Sendable {
         var mayCommitTemporary = false
         /// Whether the statement runs in its own savepoint.
         var hasSavepoint = false
+        /// Whether the engine has begun a transaction for this statement alone, to check it before the commit.
+        var hasOwnTransaction = false
         /// Whether the statement was compiled again after its first run showed that it needs the write lock or the
         /// session's own connection.
         var wasCompiledAgain = false
@@ -116,8 +118,6 @@ final class Execution: @unchecked Sendable {
         var expectsTransaction = false
         /// Whether a statement has begun a transaction. Only requests from go-dqlite record this.
         var hasBegunTransaction = false
-        /// Whether the session had its own settings or TEMP objects at that moment.
-        var hasBegunWithSettings = false
         /// Whether a statement has ended a transaction by committing it, even if it had no changes.
         var hasEndedWithCommit = false
         /// Whether an earlier request had the same exactly-once numbers.
@@ -152,6 +152,10 @@ final class Execution: @unchecked Sendable {
     var lockRequests = 0
     /// The state of the session before the request, if its client has asked for the state.
     var earlierState: SessionState?
+    /// Whether the session had its own settings or TEMP objects before a request of go-dqlite.
+    var hadSettings = false
+    /// The settings before the first PRAGMA of such a request.
+    var earlierSettings: SessionSettings?
     var run = Run()
     var gate = Gate()
     var effects = Effects()

@@ -91,7 +91,7 @@ extension EngineSession {
             return prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
         } run: { _, statement in
             var parameters = script.parameters
-            guard script.parameterCount <= statement.parameterCount,
+            guard script.parameterCount == statement.parameterCount,
                 (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
                 statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
             else { return nil }

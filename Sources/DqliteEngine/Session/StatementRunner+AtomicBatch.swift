@@ -34,6 +34,7 @@ extension StatementRunner {
         let begin = self.holdsWriteLock ? "BEGIN IMMEDIATE" : "BEGIN"
         try self.control(scope == .savepoint ? "SAVEPOINT \(Self.batchSavepoint)" : begin, on: connection)
         execution.batch?.scope = scope
+        if let keys = self.overlay?.keys { execution.batch?.earlierKeys = keys }
     }
 
     /// Records the result of a statement that has ended, and commits the batch after the last one.
@@ -61,6 +62,7 @@ extension StatementRunner {
         let commits = execution.batch?.scope == .transaction
         let commitsTemporary = commits && connection.isWritingTemporary
         try connection.definitions?.checkCommit()
+        if commits { try self.checkDrops(on: connection) }
         try self.control(commits ? "COMMIT" : "RELEASE \(Self.batchSavepoint)", on: connection)
         if commits, self.holdsWriteLock {
             self.assertMayWrite()
@@ -115,6 +117,7 @@ extension StatementRunner {
         guard let scope = batch.scope, let connection = self.overlay?.connection else { return batch.position }
         let undo = "ROLLBACK TO \(Self.batchSavepoint); RELEASE \(Self.batchSavepoint)"
         if scope == .transaction || (try? connection.execute(undo)) == nil { connection.rollBack() }
+        self.overlay?.restore(batch.earlierKeys)
         return batch.position
     }
 

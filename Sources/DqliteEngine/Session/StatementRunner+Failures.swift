@@ -38,8 +38,7 @@ extension StatementRunner {
     }
 
     private func message(of code: ResultCode) -> String {
-        let mayBeRejection = code.primary == SQLITE_AUTH || code.value == ForeignKeyGuard.code
-        if mayBeRejection, let rejection = self.connection?.authorizer.rejection { return rejection }
+        if code.primary == SQLITE_AUTH, let rejection = self.connection?.authorizer.rejection { return rejection }
         if UInt64(code.value) == FailureCode.busySnapshot { return Self.snapshotIsStale.message }
         if code.primary == SQLITE_FULL, self.connection?.takeLimitHit() ?? false {
             let limit = self.database.parts.transactionLimit

@@ -121,6 +121,7 @@ extension StatementRunner {
         if self.running.effects.expectsTransaction, !self.isInTransaction {
             if error.code != FailureCode.abortRollback { error.message += "; the transaction was rolled back" }
             self.transactionEnd = self.transactionEnd ?? error
+            if self.running.context.isFromGo { self.noteRollbackInGo() }
             // With the dqlite encoding, a client that has stopped reading the rows skips this error. Its next statement
             // would be committed alone.
             if self.encoding == .dqlite, self.running.run.parts.ended > 0 { self.abort = error }

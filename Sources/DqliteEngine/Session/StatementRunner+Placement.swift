@@ -48,7 +48,7 @@ extension StatementRunner {
         guard let execution, case .ready = execution.stage, execution.run.view == .overlay, self.isInTransaction,
             execution.size <= Connection.maximumBriefValueSize, let connection = self.overlay?.connection,
             connection.definitions?.allowsBriefWrites != false, let statement = execution.run.statement,
-            statement.isBrief, !connection.authorizer.keyGuard.isActive
+            statement.isBrief, self.overlay?.keys.drops.hasLosses == false
         else { return false }
         // A trial reads the database in advance, so it must run only if the transaction already has its snapshot.
         // Otherwise, it would open one for a statement that may never run.

@@ -20,6 +20,7 @@ extension StatementRunner {
             )
         }
         self.beginCall()
+        self.overlay?.forgetEndedTransaction()
         var connection = try self.use(self.isPinned ? .overlay : .committed)
         let compiled: Statement.Compiled
         do throws(EngineError) {
@@ -114,6 +115,7 @@ extension StatementRunner {
             if SQLText.begins(text, with: "PRAGMA") || SQLText.begins(text, with: "REINDEX") {
                 connection.refreshSchema()
             }
+            if self.running.context.isFromGo { self.keepSettingsInGo(before: text) }
             connection.authorizer.hasOwnState = self.overlay?.hasOwnState ?? false
             connection.authorizer.isInBatch = self.running.context.isBatch
             connection.authorizer.busyTimeout = Int(self.writeTimeout / .milliseconds(1))

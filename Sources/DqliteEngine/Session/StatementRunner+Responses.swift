@@ -57,11 +57,7 @@ extension StatementRunner {
         let isChecking = execution.batch?.isChecking == true
         let position = self.abandonBatch()
         if losesShownWrite || reason.map(self.rollsBack) == true { self.overlay?.connection.rollBack() }
-        if self.abandonsTransactionInGo(execution) {
-            self.overlay?.connection.rollBack()
-            // Programs compare the message with SQLite's, so it must not mention the rollback.
-            execution.effects.expectsTransaction = false
-        }
+        if execution.context.isFromGo { self.abandonRequestInGo(execution) }
         switch (error, reason) {
         case (.lost(let loss), _), (_, .overlayLost(let loss)?): return .lost(loss)
         case (_, let reason?): return .stopped(reason, moment)

@@ -34,6 +34,7 @@ extension StatementRunner {
             case .compile:
                 if let state = execution.context.resumedState { return try self.resume(from: state, at: thread) }
                 self.beginCall()
+                self.overlay?.forgetEndedTransaction()
                 self.stopFlag.yieldToOthers()
                 // Check the transaction before compiling the statement, because some PRAGMAs take effect while they are
                 // compiled.
@@ -78,7 +79,6 @@ extension StatementRunner {
                 try self.prepareDefinitions(for: statement, on: connection)
                 try self.checkExistence(on: connection)
                 try self.prepareCopy(for: statement, on: connection)
-                if connection.isInAutocommit { connection.authorizer.keyGuard.isActive = false }
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
                 if statement.traits.contains(.readsDataVersion), !self.isStateless, let writer = self.overlay {
                     writer.hasOwnState = true
@@ -88,6 +88,7 @@ extension StatementRunner {
                 if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) {
                     self.stateChanges += 1
                 }
+                try self.prepareKeys(for: statement, on: connection)
                 try self.bind()
                 try self.work(for: statement, on: connection)
                 let isCheck = execution.batch?.isChecking == true
@@ -232,6 +233,12 @@ extension StatementRunner {
             throw .tooManyParameters(
                 "\(available) parameters for a statement that takes \(statement.parameterCount)", in: self.encoding)
         }
+        // SQLite would bind NULL to the others. EXPLAIN does not run its statement, so it needs no values.
+        if available < statement.parameterCount, !statement.traits.contains(.isExplain) {
+            throw EngineError(
+                code: FailureCode.range,
+                message: "too few parameters: the statement takes \(statement.parameterCount), but got \(available)")
+        }
         if self.isStateless { try self.hideEarlierChanges(from: statement, on: connection) }
         connection.isBrief = false
         do {
@@ -263,14 +270,9 @@ extension StatementRunner {
             execution.run.held = HeldResult(
                 limit: self.configuration.maximumHeldResult, memory: self.database.parts.sessionMemory)
         }
-        let isGuarded =
-            connection.authorizer.keyGuard.isActive && traits.contains(.writes)
-            && !traits.isDisjoint(with: [.changesRows, .isDefinition])
-        if isGuarded { connection.refreshSchema() }
-        statement.guardingAuthorizer = isGuarded ? connection.authorizer : nil
         // Use a savepoint, so that only this statement is undone if it fails before its first part.
         if traits.contains(.writes), !traits.contains(.isPragma), !connection.isInAutocommit,
-            isGuarded || statement.columnCount > 0 && !execution.context.isBatch
+            statement.columnCount > 0, !execution.context.isBatch
         {
             try connection.execute("SAVEPOINT \(Self.savepoint)")
             execution.run.hasSavepoint = true
@@ -349,6 +351,7 @@ extension StatementRunner {
         let execution = self.running
         let (statement, connection) = self.current
         statement.reset()
+        try self.endKeys(after: statement, on: connection)
         execution.run.hasEnded = true
         if execution.run.hasSavepoint {
             // The savepoint may have ended with its transaction.

@@ -46,7 +46,7 @@ final class StatementRunner: @unchecked Sendable {
     var counts = Connection.ChangeCounts()
     /// The version of the session's state, without the part that the authorizer of ``overlay`` has counted.
     var stateChanges: UInt64 = 0
-    var goTransaction = GoTransaction.none
+    var goTransaction = GoTransaction.agreed
     var registry = StatementRegistry()
     /// How long the session waits for the write lock.
     var writeTimeout: Duration
@@ -123,7 +123,7 @@ final class StatementRunner: @unchecked Sendable {
         self.noteTurn(of: execution)
         execution.effects.expectsTransaction = self.isInTransaction
         execution.earlierState = self.sessionState
-        self.goTransaction.requestBegins(isInTransaction: self.isInTransaction)
+        if execution.context.isFromGo { execution.hadSettings = self.hasSettings }
         execution.gate.term = self.database.newestTerm
         execution.gate.isProven = execution.context.isCurrent
     }
@@ -232,9 +232,7 @@ final class StatementRunner: @unchecked Sendable {
         }
         let code = statement.reset()
         if statement.traits.contains(.changesRows) { connection.rowsHaveChanged() }
-        let isRefused = exchange(&connection.authorizer.keyGuard.hasRefused, with: false)
-        let isUndone = isActive || isRefused
-        if !isUndone, let total = execution.run.earlierTotal,
+        if !isActive, let total = execution.run.earlierTotal,
             connection.mayHaveKeptRows(of: statement, after: code, since: total)
         {
             self.noteChanges(of: statement)
@@ -242,9 +240,12 @@ final class StatementRunner: @unchecked Sendable {
         if execution.run.hasSavepoint, !connection.isInAutocommit {
             // If the statement itself has failed, SQLite has decided which of its changes remain.
             // If the following command fails, the savepoint and its changes are already gone.
-            try? connection.execute("\(isUndone ? "ROLLBACK TO \(Self.savepoint); " : "")RELEASE \(Self.savepoint)")
+            try? connection.execute("\(isActive ? "ROLLBACK TO \(Self.savepoint); " : "")RELEASE \(Self.savepoint)")
         }
-        if isRefused { connection.resetChanges(of: statement) }
+        if execution.run.hasOwnTransaction {
+            self.stopFlag.attach(nil)
+            connection.rollBack()
+        }
     }
 
     /// Rolls back a transaction between two requests.

@@ -72,9 +72,7 @@ extension StatementRunner {
                 // The client's previous transaction ends here, and the next one must see what the leader will have. The
                 // leader refuses the COMMIT of a transaction that violates a deferred foreign key, but RELEASE does not
                 // check that. So undo such a transaction here too.
-                var (violations, highest): (Int32, Int32) = (0, 0)
-                sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0)
-                if !keepsChanges || violations != 0 { try connection.execute("ROLLBACK TO \(name)") }
+                if !keepsChanges || connection.hasDeferredViolation { try connection.execute("ROLLBACK TO \(name)") }
                 try connection.execute("RELEASE \(name)")
             }
             try connection.execute("SAVEPOINT \(name)")

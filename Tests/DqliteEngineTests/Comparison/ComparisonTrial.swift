@@ -78,6 +78,10 @@ struct ComparisonTrial {
             let (ours, plain) = (self.run(statement, in: pair.session), pair.plain.run(statement))
             if case .failure = plain { result.failures += 1 }
             guard !Self.areSame(ours, plain) else { continue }
+            // SQLite has now lost rows that the engine keeps. `RandomMigrationTests` checks such refusals.
+            if case .failure(let code, let message) = ours, EngineError(code: code, message: message).refusesDrop {
+                break
+            }
             result.difference = """
                 \(log.suffix(60).joined(separator: "\n"))
                 engine: \(ours)
@@ -98,7 +102,7 @@ struct ComparisonTrial {
         if text.hasPrefix("PRAGMA defer_foreign_keys"), !pair.plain.isInTransaction {
             statement.sql = "PRAGMA foreign_keys"
         }
-        // SQLite ignores this in a transaction, and the engine then refuses the actions of foreign keys.
+        // SQLite ignores this in a transaction, but the engine does not.
         let ignored = pair.plain.isInTransaction ? "PRAGMA foreign_keys = 0" : nil
         if sql.random.chance(10), text != ignored { self.prepare(text, on: pair) }
         if sql.random.chance(20), let prepared = pair.prepared.randomElement(using: &sql.random) {

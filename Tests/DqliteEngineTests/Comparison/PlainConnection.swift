@@ -39,6 +39,18 @@ final class PlainConnection {
     /// Whether this connection holds the write lock.
     var isWriting: Bool { sqlite3_txn_state(self.handle, "main") == SQLITE_TXN_WRITE }
 
+    /// Whether foreign keys are enforced. Unlike the PRAGMA, this also changes in a transaction.
+    var hasKeys: Bool {
+        get { dqlite_sqlite3_has_foreign_keys(self.handle) != 0 }
+        set { _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_ENABLE_FKEY, newValue ? 1 : 0) }
+    }
+
+    var hasDeferredViolation: Bool {
+        var (current, highest): (Int32, Int32) = (0, 0)
+        sqlite3_db_status(self.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &current, &highest, 0)
+        return current != 0
+    }
+
     // MARK: Statements
 
     /// A statement that fails, but for which SQLite compares the schema with the database. It opens no snapshot.

@@ -1,0 +1,47 @@
+internal import CDqliteSQLite
+
+/// Lets a transaction turn foreign keys off until it ends (rule 92). SQLite ignores the PRAGMA in a transaction, but
+/// not the call of `sqlite3_db_config` that changes the same setting.
+extension Writer {
+    /// The state of foreign keys that ends with the open transaction.
+    struct TransactionKeys {
+        /// Whether the transaction has turned off the keys of a session that has them on.
+        var areSuspended = false
+        var drops = DropLedger()
+    }
+
+    /// Whether SQLite enforces foreign keys now. Changing this makes it compile all statements again.
+    private(set) var enforcesKeys: Bool {
+        get { dqlite_sqlite3_has_foreign_keys(self.connection.handle) != 0 }
+        set { _ = dqlite_sqlite3_set(self.connection.handle, SQLITE_DBCONFIG_ENABLE_FKEY, newValue ? 1 : 0) }
+    }
+
+    /// The session's own setting, which holds after the transaction.
+    var sessionHasKeys: Bool {
+        get { self.keys.areSuspended || self.enforcesKeys }
+        set {
+            guard newValue != self.sessionHasKeys else { return }
+            self.keys.areSuspended = newValue && !self.connection.isInAutocommit
+            self.enforcesKeys = newValue && !self.keys.areSuspended
+        }
+    }
+
+    /// Turns the keys off for the transaction, or undoes that. Does nothing if the session has turned them off.
+    func suspendKeys(_ areSuspended: Bool) {
+        guard self.sessionHasKeys else { return }
+        self.keys.areSuspended = areSuspended
+        self.enforcesKeys = !areSuspended
+    }
+
+    func restore(_ keys: TransactionKeys) {
+        self.suspendKeys(keys.areSuspended)
+        self.keys.drops = keys.drops
+    }
+
+    /// Forgets a transaction that has ended. Errors and limits end one in many places, so call this before each
+    /// statement is compiled instead.
+    func forgetEndedTransaction() {
+        guard self.keys.areSuspended || self.keys.drops.isActive, self.connection.isInAutocommit else { return }
+        self.restore(TransactionKeys())
+    }
+}
