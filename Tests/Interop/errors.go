@@ -54,6 +54,22 @@ var errorChecks = []check{
 		t.exec(conn, "SELECT 1")
 		equal(t, "connection is usable", t.scalar(conn, "SELECT 1"), int64(1))
 	}},
+	{"too few arguments are an error", func(t *T) {
+		db := t.shelves()
+		defer db.Close()
+		_, err := db.Exec("UPDATE shelf SET name = ? WHERE id = 1")
+		t.fails("UPDATE", err, 25, "too few parameters")
+		_, err = db.Query("SELECT * FROM shelf WHERE id = ? AND name = ?", 1)
+		t.fails("SELECT", err, 25, "too few parameters")
+		equal(t, "name", t.scalar(db, "SELECT name FROM shelf"), "top")
+	}},
+	{"a request above the limit gets a message", func(t *T) {
+		conn, done := t.conn("errors.db")
+		defer done()
+		_, err := conn.ExecContext(t.context(), "SELECT length(?)", make([]byte, 65<<20))
+		t.fails("request", err, 18, "the limit is 67108864")
+		equal(t, "connection is usable", t.scalar(conn, "SELECT 1"), int64(1))
+	}},
 	{"forbidden statements name the reason", func(t *T) {
 		conn, done := t.conn("errors.db")
 		defer done()

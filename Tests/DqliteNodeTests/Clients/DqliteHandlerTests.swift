@@ -218,10 +218,13 @@ import Testing
         #expect(test.channel.isActive)
     }
 
-    @Test func oversizedFrameClosesConnection() throws {
+    @Test func oversizedRequestFailsAndIsSkipped() throws {
         let test = try self.connected { $0.frameSize = 4096 }
         try test.send(word: 513)
-        #expect(!test.channel.isActive)
+        let failure: FailureResponse = try test.response()
+        #expect(failure.code == FailureCode.tooBig)
+        for _ in 0..<513 { try test.send(word: 1) }
+        #expect(try test.call(DescribeRequest()) == MetadataResponse(failureDomain: 3))
     }
 
     /// Random bytes get a response or close the connection, and no session stays open.

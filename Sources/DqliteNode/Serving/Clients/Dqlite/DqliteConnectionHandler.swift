@@ -23,6 +23,8 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
     private var machine: DqliteConnectionMachine
     private var decoder: DqliteFrameDecoder
     private var received = ByteBuffer()
+    /// How much of a request that is too large has not been dropped from `received` yet.
+    private var bytesToDrop = 0
     private var memory: RequestMemory.Share
     /// The sink for the results of the open database's session, or `nil` if no database is open.
     private var database: ResultSink?
@@ -126,7 +128,7 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
             // be running.
             if let request = self.machine.startNext() {
                 self.run(request, context: context)
-            } else if self.machine.wantsRequests, let frame = self.nextFrame(context: context) {
+            } else if self.machine.wantsRequests, let frame = self.nextFrame() {
                 let request = DqliteConnectionMachine.Request(frame: frame, arrival: .now())
                 if self.machine.received(request) { self.database?.session.interrupt() }
             } else {
@@ -141,19 +143,29 @@ final class DqliteConnectionHandler: ChannelDuplexHandler {
         }
     }
 
-    private func nextFrame(context: ChannelHandlerContext) -> DqliteFrame? {
+    /// Returns the next frame. If it is too large, it has no body, and its bytes are dropped as they arrive. Closing
+    /// the connection would lose the error, because go-dqlite reads the response only after it has sent the request.
+    private func nextFrame() -> DqliteFrame? {
+        let dropped: Int = min(self.bytesToDrop, self.received.readableBytes)
+        self.received.moveReaderIndex(forwardBy: dropped)
+        self.bytesToDrop -= dropped
         do {
             return try self.decoder.decode(buffer: &self.received)
         } catch {
-            self.logger.debug("Connection closed: invalid frame", metadata: ["error": "\(error)"])
-            self.close(context: context)
-            return nil
+            let header: FrameHeader = self.received.withUnsafeReadableBytes { FrameHeader($0) }
+            self.bytesToDrop = FrameHeader.size + header.bodySize
+            return DqliteFrame(header: header, body: ByteBuffer())
         }
     }
 
     // MARK: Running
 
     private func run(_ request: DqliteConnectionMachine.Request, context: ChannelHandlerContext) {
+        let (size, limit): (Int, Int) = (request.frame.header.bodySize, self.node.limits.frameSize)
+        guard size <= limit else {
+            let message = "the request has \(size) bytes, but the limit is \(limit); send less data in each call"
+            return self.fail(.rejected(FailureCode.tooBig, message), context: context)
+        }
         guard let kind = request.kind else { return self.fail(.unknownRequest, context: context) }
         self.logger.trace("Request", metadata: ["dqlite.request": "\(kind)"])
         let revision = request.frame.header.revision
