@@ -37,7 +37,11 @@ struct SQLCommand: AsyncParsableCommand {
     @Flag(help: "Omit the line with the names of the columns.")
     var noHeader = false
 
-    @Flag(help: "Print CSV without the apostrophe that keeps a spreadsheet from running text as a formula.")
+    @Flag(
+        help: """
+            Print CSV without the apostrophe that keeps a spreadsheet from running text as a formula, and let .import \
+            remove none.
+            """)
     var raw = false
 
     @Flag(help: "Print all text of CSV in quotes, so that a spreadsheet can tell it from numbers and dates.")
@@ -56,12 +60,13 @@ struct SQLCommand: AsyncParsableCommand {
     var formatter: CellFormatter {
         let isTerminal = Terminal.isOutput
         return CellFormatter(
-            format: self.format ?? (isTerminal ? .table : .tsv), isRaw: self.raw, isTerminal: isTerminal,
+            format: self.format ?? (self.raw ? .csv : isTerminal ? .table : .tsv), isRaw: self.raw,
+            isTerminal: isTerminal,
             quotesText: self.quoteText, showsHeader: !self.noHeader)
     }
 
     func validate() throws {
-        if self.raw, self.format != .csv { throw ValidationError("--raw needs --format csv") }
+        if self.raw, self.format ?? .csv != .csv { throw ValidationError("--raw needs --format csv") }
         if self.watch, self.sql == nil { throw ValidationError("--watch needs a query after the name of the database") }
         if self.watch, self.splitTransactions {
             throw ValidationError("--watch cannot be used with --split-transactions")
@@ -84,7 +89,11 @@ struct SQLCommand: AsyncParsableCommand {
         } _: {
             try await self.withRunner(formatter: self.formatter) { runner in
                 last = runner
-                try await self.runScript(with: runner, after: &input)
+                do { try await self.runScript(with: runner, after: &input) } catch {
+                    await runner.reportChangedCells()
+                    throw error
+                }
+                await runner.reportChangedCells()
             }
         }
     }

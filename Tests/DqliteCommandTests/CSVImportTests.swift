@@ -91,17 +91,18 @@ struct CSVImportTests {
                     SELECT group_concat(quote(id) || quote(name), ' ') FROM t; ROLLBACK;
                     """)
             }
-            #expect(try await load("1,a\n2,\n").output == "1'a' 2''\n")
+            #expect(try await load("1,a\n2,\n", "--no-header").output == "1'a' 2''\n")
             #expect(try await load(" Name ,ID\na,1\n").output == "1'a'\n")
             #expect(try await load("id\n1\n").output == "1'x'\n")
             #expect(try await load("1,name\n", "--no-header").output == "1'name'\n")
-            #expect(try await load(",\"\"\n,a\n1,\"\"\n", "--null ''").output == "NULL'' NULL'a' 1''\n")
+            #expect(try await load(",\"\"\n,a\n1,\"\"\n", "--no-header --null ''").output == "NULL'' NULL'a' 1''\n")
             #expect(try await load("Title\nname,id\na,1\n", "--skip 1").output == "1'a'\n")
-            #expect(try await load("1,a\n").errors.hasPrefix("1 row imported (no header, separator ',')\n"))
+            #expect(
+                try await load("1,a\n", "--no-header").errors.hasPrefix("1 row imported (no header, separator ',')\n"))
             #expect(try await load("id,nmae\n1,a\n").errors.contains("no column \"nmae\""))
-            #expect(try await load("Nr,Titel\n1,a\n").errors.contains("looks like a header"))
-            let comma = try await load("id;name\n1,5;a\n")
-            #expect(comma.output == "'1,5''a'\n" && comma.errors.contains("line 2: \"1,5\" is stored as text"))
+            #expect(try await load("Nr,Titel\n1,a\n").errors.contains("no row names the columns"))
+            let skipped = try await load("Nr,Titel\n1,a\n", "--skip 1")
+            #expect(skipped.output == "1'a'\n")
         }
     }
 
@@ -122,8 +123,8 @@ struct CSVImportTests {
         let files = [
             (many + "7,x\n0,y\n", "UNIQUE constraint failed", "line 5002"), (many + "0\n", "has 1 cell,", "line 5002"),
             ("a,b\n1,2,3\n", "has 3 cells", "line 2"), ("a,b\n\n1,\"x\n2,y\n", "closing quote", "line 3"),
-            ("sep=,\r1,2\r2,\"x\"y\r", "text follows", "line 3"), ("a,b\n1,\0\n", "not UTF-8", "line 2"),
-            ("Title\na;b\n1;2\n", "--skip", "line 1"), ("1,5;2\n", "',' or ';'", "t.csv"), ("\n", "no rows", "t.csv"),
+            ("sep=,\ra,b\r2,\"x\"y\r", "text follows", "line 3"), ("a,b\n1,\0\n", "not UTF-8", "line 2"),
+            ("Title;1\na;b\n1;2\n", "--skip", "line 1"), ("1,5;2\n", "',' or ';'", "t.csv"), ("\n", "no rows", "t.csv"),
         ]
         try await Node.with { node in
             _ = try await node.sql("CREATE TABLE t (a UNIQUE ON CONFLICT FAIL, b)")

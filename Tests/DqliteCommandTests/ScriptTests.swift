@@ -148,7 +148,9 @@ struct ScriptTests {
                 \\x1b  NULL
 
                 """
-            #expect(try await node.sql(script) == Node.Ended(output: expected))
+            let ended = try await node.sql(script)
+            #expect(
+                ended.status == 0 && ended.output == expected && ended.errors.hasPrefix("4 cells got an apostrophe"))
             #expect(try await node.sql("--format", "csv", "--raw", "SELECT '=1' a") == Node.Ended(output: "a\n=1\n"))
             let quoted = try await node.sql("--format", "csv", "--quote-text", "SELECT '007' a, 7 b, NULL c")
             #expect(quoted == Node.Ended(output: "\"a\",\"b\",\"c\"\n\"007\",7,\n"))

@@ -112,6 +112,24 @@ struct ShellCommandTests {
         }
     }
 
+    @Test func dumpLoadsChildrenBeforeTheirParents() async throws {
+        let script = """
+            CREATE TABLE child (parent REFERENCES parent ON DELETE CASCADE);
+            CREATE TABLE parent (id INTEGER PRIMARY KEY);
+            INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1);
+
+            """
+        try await Node.with { node in
+            _ = try await node.sql(script)
+            let dump = try await node.sql(".dump").output
+            // The dump cannot know whether its reader had the keys on.
+            #expect(dump.split(separator: "\n").filter { $0.contains("foreign_keys") } == ["PRAGMA foreign_keys=OFF;"])
+            let check = "DELETE FROM parent; SELECT count(*) FROM child"
+            let loaded = try await node.sql("--no-header", ".read \(try node.file("dump", dump))\n" + check, in: "copy")
+            #expect(try loaded == Node.Ended(output: plainSQLite("PRAGMA foreign_keys = ON;" + dump + check) + "\n"))
+        }
+    }
+
     #if os(Linux)
         @Test(.realTime("a terminal")) func terminalShowsChangedRowsAndUndoesInterruptedImport() async throws {
             try await Node.with { node in
@@ -122,7 +140,7 @@ struct ShellCommandTests {
                 #expect(try await shell.enter("DELETE FROM t WHERE a = 2;") == "1 row changed\nshop> ")
 
                 // A failed import keeps the earlier part of the transaction.
-                let bad = try node.file("bad.csv", "1\n2,3\n")
+                let bad = try node.file("bad.csv", "a\n2,3\n")
                 let good = try node.file("good.csv", "a\n5\n")
                 try await shell.enter("BEGIN;")
                 #expect(
@@ -139,7 +157,8 @@ struct ShellCommandTests {
                         + "SELECT (WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x FROM c) "
                         + "SELECT max(x) FROM c); END;"
                 )
-                shell.type(".import \(try node.file("slow.csv", String(repeating: "1\n", count: 1000) + "9\n")) t\n")
+                let slow = try node.file("slow.csv", "a\n" + String(repeating: "1\n", count: 1000) + "9\n")
+                shell.type(".import \(slow) t\n")
                 while try await node.sql("PRAGMA busy_timeout = 1; BEGIN IMMEDIATE; ROLLBACK").status == 0 {}
                 shell.type("\u{3}")
                 #expect(try await shell.prompt().contains("no row was imported"))

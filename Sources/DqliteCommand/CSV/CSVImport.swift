@@ -6,47 +6,48 @@ struct CSVImport {
     /// The limits of one statement. SQLite allows 32,766 parameters.
     private static let batch = (rows: 1000, cells: 16384, bytes: 1 << 20)
 
-    let path: String
-    let table: String
+    private(set) var path: String = ""
+    private(set) var table: String = ""
     private var separator: UInt8?
     private var encoding: String?
     private var rowsToSkip = 0
-    /// Whether the first row is a header, if the user has said so.
+    /// Whether the file has a header, if the user has said so. All rows below it are then data.
     private var hasHeader: Bool?
     /// The text that stands for NULL, unless it is in quotes.
     private var null: String?
+    private var notation: CSVNotation?
+    /// Whether text keeps the mark of the export, and the spaces after a separator.
+    private var isRaw: Bool
 
-    /// - Parameter separator: The separator of `.separator`, which an option overrides.
-    init(arguments: [String], separator: UInt8?) throws(ScriptFailure) {
+    /// - Parameter formatter: The settings of the shell, which the options override.
+    init(arguments: [String], formatter: CellFormatter) throws(ScriptFailure) {
+        self.separator = formatter.separator
+        self.isRaw = formatter.isRaw
         var (rest, names) = (arguments[...], [String]())
-        var (separator, encoding, null) = (separator, String?.none, String?.none)
-        var (rowsToSkip, hasHeader) = (0, Bool?.none)
         while let word = rest.popFirst() {
             // sqlite3 accepts options with one dash too.
             switch word.hasPrefix("-") ? String(word.drop { $0 == "-" }) : nil {
             case nil: names.append(word)
             case "csv", "v": break
-            case "header": hasHeader = true
-            case "no-header": hasHeader = false
-            case "separator": separator = try ShellCommand.separator(rest.popFirst())
-            case "null" where !rest.isEmpty: null = rest.popFirst()
+            case "header": self.hasHeader = true
+            case "no-header": self.hasHeader = false
+            case "decimal-point": self.notation = .point
+            case "decimal-comma": self.notation = .comma
+            case "raw": self.isRaw = true
+            case "separator": self.separator = try ShellCommand.separator(rest.popFirst())
+            case "null" where !rest.isEmpty: self.null = rest.popFirst()
             case "skip":
                 guard let count = rest.popFirst().flatMap({ Int($0) }), count >= 0 else {
                     throw ScriptFailure("--skip needs a number of rows")
                 }
-                rowsToSkip = count
-            case "encoding" where !rest.isEmpty: encoding = rest.popFirst()
+                self.rowsToSkip = count
+            case "encoding" where !rest.isEmpty: self.encoding = rest.popFirst()
             default: throw ScriptFailure("cannot use the option \(word); \(Self.usage)")
             }
         }
         guard names.count == 2 else { throw ScriptFailure(Self.usage) }
         self.path = names[0]
         self.table = names[1]
-        self.separator = separator
-        self.encoding = encoding
-        self.rowsToSkip = rowsToSkip
-        self.hasHeader = hasHeader
-        self.null = null
     }
 
     /// Imports all rows or none, and reports how it has read the file.
@@ -54,32 +55,21 @@ struct CSVImport {
         do throws(ScriptFailure) {
             // A pipe can take long for its first rows, and other writers need not wait for that.
             var file = try await CSVFile(
-                path: self.path, separator: self.separator, encoding: self.encoding, skipping: self.rowsToSkip)
-            let first = try await file.next()
+                path: self.path, separator: self.separator, encoding: self.encoding, skipping: self.rowsToSkip,
+                isRaw: self.isRaw)
+            var first: [CSVRow] = []
+            // The layout depends on the title, the header, and the row after it.
+            while first.count < (CSVLayout.endOfTitles(in: first) ?? CSVLayout.maximumTitles) + 2,
+                case let rows = try await file.next(), !rows.isEmpty
+            {
+                first += rows
+            }
             guard !first.isEmpty else { throw ScriptFailure("the file has no rows") }
-            var (misfits, header) = (CSVMisfits(), "no header")
-            let count = try await session.atomically(writes: true) { () async throws(ScriptFailure) -> Int in
-                let layout = try await self.layout(for: first, in: session)
-                if layout.hasHeader { header = "header in line \(first[0].line)" }
-                try await self.allowLaterParents(in: session)
-                var (rows, count) = (Array(first.dropFirst(layout.hasHeader ? 1 : 0)), 0)
-                repeat {
-                    for row in rows {
-                        try layout.check(row, separator: file.separator, isEarly: count == 0)
-                        misfits.note(row, layout: layout, null: self.null)
-                    }
-                    try await self.insert(rows[...], layout: layout, in: session)
-                    count += rows.count
-                    rows = try await file.next()
-                } while !rows.isEmpty
-                return count
+            let report: [String] = try await session.atomically(writes: true) {
+                () async throws(ScriptFailure) -> [String] in
+                try await self.store(first, andRestOf: &file, in: session)
             }
-            if let warning = misfits.warning {
-                StandardStreams.report(Terminal.safe("Warning: \(self.path), \(warning)"))
-            }
-            let separator = CSVFile.name(of: file.separator)
-            StandardStreams.report(
-                Terminal.safe("\(count) \(count == 1 ? "row" : "rows") imported (\(header), separator \(separator))"))
+            for line in report { StandardStreams.report(Terminal.safe(line)) }
         } catch var failure {
             failure.file = self.path
             if failure.isUndone || failure.cause == nil { failure.notes.append("no row was imported") }
@@ -87,21 +77,88 @@ struct CSVImport {
         }
     }
 
+    /// Inserts all rows, and returns the lines of the report.
+    private func store(_ first: [CSVRow], andRestOf file: inout CSVFile, in session: ShellSession)
+        async throws(ScriptFailure) -> [String]
+    {
+        let layout: CSVLayout = try await self.layout(for: first, in: session)
+        if let line = file.lineOfDecimalComma, layout.columns[0].kind != .number {
+            throw ScriptFailure(
+                "the row has a comma, unlike the first one; if the comma is a part of the cell, add --separator ';'",
+                at: "line \(line)")
+        }
+        try await self.allowLaterParents(in: session)
+        var converter = CSVValues(
+            layout: layout, separator: file.separator, notation: self.notation, null: self.null, isRaw: self.isRaw)
+        var rows = Array(first.dropFirst(layout.header == nil ? 0 : layout.titles.count + 1))
+        var last: CSVRow?
+        var count: Int = 0
+        var marks: Int = layout.header?.marks ?? 0
+        repeat {
+            for row in rows {
+                try layout.check(row, separator: file.separator, isEarly: count == 0)
+                if self.hasHeader == nil, layout.isHeader(row) { throw Self.notData(row, "repeats the header", layout) }
+                marks += row.marks
+            }
+            try converter.learn(from: rows)
+            if converter.isInDoubt {
+                try await file.lookAhead { later throws(ScriptFailure) in
+                    try converter.learn(from: later)
+                    return !converter.isInDoubt
+                }
+            }
+            last = rows.last
+            try await self.insert(rows, values: try converter.values(of: rows), layout: layout, in: session)
+            count += rows.count
+            rows = try await file.next()
+        } while !rows.isEmpty
+        if self.hasHeader == nil, count > 1, let last, CSVLayout.isTotal(last) {
+            throw Self.notData(last, "looks like the sum of the others", layout)
+        }
+
+        var facts: [String] = [
+            layout.header.map { "header in line \($0.line)" } ?? "no header",
+            "separator \(CSVFile.name(of: file.separator))",
+        ]
+        if converter.notation == .comma { facts.append("decimal comma") }
+        var report: [String] = ["\(count) \(count == 1 ? "row" : "rows") imported (\(facts.joined(separator: ", ")))"]
+        if let top = layout.titles.first, let bottom = layout.titles.last {
+            report.append("skipped the title in \(Self.lines(top, bottom))")
+        }
+        if marks > 0 {
+            report.append(
+                "\(marks) \(marks == 1 ? "cell" : "cells") lost the apostrophe that the export adds for spreadsheets "
+                    + "(--raw changes none)")
+        }
+        return report
+    }
+
+    private static func notData(_ row: CSVRow, _ problem: String, _ layout: CSVLayout) -> ScriptFailure {
+        ScriptFailure(
+            "the row \(problem); remove it, or add \(layout.header == nil ? "--no-header" : "--header") if it is data",
+            at: "line \(row.line)")
+    }
+
+    private static func lines(_ first: Int, _ last: Int) -> String {
+        first == last ? "line \(first)" : "lines \(first) to \(last)"
+    }
+
     /// Creates the table if it does not exist.
     private func layout(for rows: [CSVRow], in session: ShellSession) async throws(ScriptFailure) -> CSVLayout {
         let columns = try await session.texts(
             "SELECT name, type FROM pragma_table_xinfo(\(self.table)) WHERE hidden = 0"
         )
-        .map { CSVLayout.Column(name: $0[0], type: $0[1]) }
+        .enumerated().map { CSVLayout.Column(name: $1[0], type: $1[1], cell: $0) }
+        let followsSkipped: Bool = self.rowsToSkip > 0
         guard columns.isEmpty else {
             return try CSVLayout(
-                columns: columns, firstRows: rows, hasHeader: self.hasHeader, followsSkipped: self.rowsToSkip > 0)
+                columns: columns, firstRows: rows, hasHeader: self.hasHeader, followsSkipped: followsSkipped)
         }
-        let layout = CSVLayout(newTableFor: rows[0], isHeader: self.hasHeader ?? true)
+        let layout = try CSVLayout(newTableFor: rows, hasHeader: self.hasHeader, followsSkipped: followsSkipped)
         let definitions = layout.columns.map { SQLLiteral.name($0.name) + " TEXT" }.joined(separator: ", ")
         try await session.execute(
             DqliteQuery(unsafeSQL: "CREATE TABLE \(SQLLiteral.name(self.table)) (\(definitions))"),
-            at: "line \(rows[0].line)")
+            at: "line \((layout.header ?? rows[0]).line)")
         return layout
     }
 
@@ -112,11 +169,21 @@ struct CSVImport {
         if !keys.isEmpty { try await session.execute("PRAGMA defer_foreign_keys = ON") }
     }
 
-    private func insert(_ rows: ArraySlice<CSVRow>, layout: CSVLayout, in session: ShellSession)
-        async throws(ScriptFailure)
-    {
-        var rest = rows
-        let limit = max(1, min(Self.batch.rows, Self.batch.cells / layout.columns.count))
+    /// - Parameter values: The values of all rows, one after another.
+    private func insert(
+        _ rows: [CSVRow], values: [DqliteValue], layout: CSVLayout, in session: ShellSession
+    ) async throws(ScriptFailure) {
+        let width: Int = layout.columns.count
+        let names: String = layout.columns.map { SQLLiteral.name($0.name) }.joined(separator: ",")
+        let marks: String = "(" + repeatElement("?", count: width).joined(separator: ",") + ")"
+        func statement(for indices: Range<Int>) -> DqliteQuery {
+            let list: String = repeatElement(marks, count: indices.count).joined(separator: ",")
+            return DqliteQuery(
+                unsafeSQL: "INSERT INTO \(SQLLiteral.name(self.table)) (\(names)) VALUES \(list)",
+                bindings: DqliteBindings(Array(values[indices.lowerBound * width..<indices.upperBound * width])))
+        }
+        var rest = rows[...]
+        let limit = max(1, min(Self.batch.rows, Self.batch.cells / width))
         while let first = rest.first {
             var size = 0
             let batch = rest.prefix(limit).prefix { row in
@@ -124,28 +191,11 @@ struct CSVImport {
                 return size < Self.batch.bytes
             }
             rest = rest.dropFirst(batch.count)
-            let last = batch.last?.line ?? first.line
-            let lines = batch.count == 1 ? "line \(last)" : "lines \(first.line) to \(last)"
-            guard try await !session.attempt(self.statement(for: batch, layout: layout), at: lines) else { continue }
-            for row in batch {
-                try await session.execute(self.statement(for: [row], layout: layout), at: "line \(row.line)")
+            let lines: String = Self.lines(first.line, batch.last?.line ?? first.line)
+            guard try await !session.attempt(statement(for: batch.indices), at: lines) else { continue }
+            for index in batch.indices {
+                try await session.execute(statement(for: index..<index + 1), at: "line \(batch[index].line)")
             }
         }
-    }
-
-    private func statement(for rows: ArraySlice<CSVRow>, layout: CSVLayout) -> DqliteQuery {
-        let count = layout.columns.count
-        var values: [DqliteValue] = []
-        for row in rows {
-            for cell in row.cells[..<count] {
-                values.append(!cell.isQuoted && cell.text == self.null ? .null : .text(cell.text))
-            }
-        }
-        let names = layout.columns.map { SQLLiteral.name($0.name) }.joined(separator: ",")
-        let marks = "(" + repeatElement("?", count: count).joined(separator: ",") + ")"
-        let list = repeatElement(marks, count: rows.count).joined(separator: ",")
-        return DqliteQuery(
-            unsafeSQL: "INSERT INTO \(SQLLiteral.name(self.table)) (\(names)) VALUES \(list)",
-            bindings: DqliteBindings(values))
     }
 }

@@ -2,7 +2,19 @@
 struct CSVRow {
     struct Cell {
         var text: String
+        /// Whether quotes or the mark of the export say that it is text.
         var isQuoted: Bool
+        /// Whether a space follows the separator before it. Only a cell without quotes has that space in its text.
+        var isIndented: Bool
+
+        var isBlank: Bool { self.text.utf8.allSatisfy(\.isSpace) }
+
+        /// The text without the white space around it.
+        var name: String {
+            var name: Substring = self.text.drop(while: \.isWhitespace)
+            while name.last?.isWhitespace == true { name.removeLast() }
+            return String(name)
+        }
     }
 
     var cells: [Cell] = []
@@ -10,16 +22,20 @@ struct CSVRow {
     var line: Int
     /// The number of bytes in its cells.
     var size = 0
+    /// The number of cells that have lost the mark of the export.
+    var marks: Int = 0
 
     /// Whether the line is blank, or has only separators. A cell in quotes is a value.
     var isEmpty: Bool {
-        guard self.cells.count == 1 else { return self.cells.allSatisfy { $0.text.isEmpty && !$0.isQuoted } }
         // Programs for DOS end a file with Ctrl-Z.
-        return !self.cells[0].isQuoted && self.cells[0].text.utf8.allSatisfy { $0.isSpace || $0 == 0x1a }
+        self.cells.allSatisfy { !$0.isQuoted && $0.text.utf8.allSatisfy { $0.isSpace || $0 == 0x1a } }
     }
 
-    /// The number of cells up to the last one that is not empty.
-    var filledCount: Int { self.cells.lastIndex { !$0.text.isEmpty }.map { $0 + 1 } ?? 0 }
+    /// The number of cells that are not blank.
+    var filledCount: Int { self.cells.count { !$0.isBlank } }
+
+    /// The number of cells up to the last one that is not blank.
+    var filledWidth: Int { self.cells.lastIndex { !$0.isBlank }.map { $0 + 1 } ?? 0 }
 }
 
 /// Splits UTF-8 into rows while it arrives, as RFC 4180 describes, but with any separator and any line ends.
@@ -28,14 +44,16 @@ struct CSVParser {
     /// The most columns that a spreadsheet has.
     private static let maximumCells = 16384
 
-    private enum Place { case start, plain, quoted, afterQuote, afterQuoteAndSpace }
+    private enum Place { case start, indent, plain, quoted, afterQuote, afterQuoteAndSpace }
 
     private let separator: UInt8
     private let encoding: String
+    private let removesMarks: Bool
     private var place = Place.start
     private var line: Int
     private var isAfterReturn = false
     private var cell: [UInt8] = []
+    private var isIndented: Bool = false
     /// The line in which the current cell begins.
     private var cellLine: Int
     private var row: CSVRow
@@ -43,7 +61,8 @@ struct CSVParser {
     var rows: [CSVRow] = []
 
     /// - Parameter encoding: The encoding that the user has named, for the message about invalid text.
-    init(separator: UInt8, firstLine: Int, encoding: String? = nil) {
+    init(separator: UInt8, firstLine: Int, encoding: String? = nil, removesMarks: Bool = false) {
+        self.removesMarks = removesMarks
         self.encoding = encoding ?? "UTF-8"
         self.separator = separator
         self.line = firstLine
@@ -74,14 +93,25 @@ struct CSVParser {
         let continuesBreak = byte == 10 && self.isAfterReturn
         self.isAfterReturn = byte == 13
         if isBreak, !continuesBreak { self.line += 1 }
-        if byte == 0 { throw self.invalidText(in: self.line) }
+        // UTF-16 has NUL beside each separator and line break. In quotes, it is a part of the text.
+        if byte == TextConverter.invalid || (byte == 0 && self.place != .quoted) {
+            throw self.invalidText(in: self.line)
+        }
         if self.place == .quoted {
             if byte == quote { self.place = .afterQuote } else { self.cell.append(byte) }
         } else if isBreak || byte == self.separator {
             if !continuesBreak { try self.endCell(endsRow: isBreak) }
-        } else if self.place == .plain || (self.place == .start && byte != quote) {
-            self.place = .plain
+        } else if self.place == .plain {
             self.cell.append(byte)
+            // Each of several joined files can begin with a byte order mark.
+            if byte == 0xbf, self.row.cells.isEmpty, self.cell.elementsEqual("\u{feff}".utf8) {
+                self.cell.removeAll()
+                self.place = .start
+            }
+        } else if self.place == .start || self.place == .indent {
+            if byte == quote { self.cell.removeAll(keepingCapacity: true) } else { self.cell.append(byte) }
+            self.place = byte == quote ? .quoted : byte == UInt8(ascii: " ") ? .indent : .plain
+            if self.place == .indent { self.isIndented = true }
         } else if byte == quote, self.place != .afterQuoteAndSpace {
             if self.place == .afterQuote { self.cell.append(quote) }
             self.place = .quoted
@@ -102,11 +132,18 @@ struct CSVParser {
     }
 
     private mutating func endCell(endsRow: Bool) throws(ScriptFailure) {
+        var isQuoted: Bool = self.place == .afterQuote || self.place == .afterQuoteAndSpace
+        if self.removesMarks, self.cell.first == FormulaMark.byte, FormulaMark.isNeeded(by: self.cell) {
+            self.cell.removeFirst()
+            self.row.marks += 1
+            isQuoted = true
+        }
         guard let text = String(validating: self.cell, as: UTF8.self) else { throw self.invalidText(in: self.cellLine) }
         guard self.row.cells.count < Self.maximumCells else {
             throw ScriptFailure("the row has more than \(Self.maximumCells) cells", at: "line \(self.row.line)")
         }
-        self.row.cells.append(CSVRow.Cell(text: text, isQuoted: self.place != .start && self.place != .plain))
+        self.row.cells.append(CSVRow.Cell(text: text, isQuoted: isQuoted, isIndented: self.isIndented))
+        self.isIndented = false
         self.row.size += self.cell.count
         self.cell.removeAll(keepingCapacity: true)
         self.place = .start

@@ -8,6 +8,9 @@
 
 /// Converts a file to UTF-8 with `iconv` while it arrives.
 final class TextConverter {
+    /// A byte that UTF-8 never contains.
+    static let invalid: UInt8 = 0xff
+
     private let descriptor: iconv_t
     /// The start of a character whose end has not arrived.
     private var rest: [UInt8] = []
@@ -21,7 +24,7 @@ final class TextConverter {
 
     deinit { iconv_close(self.descriptor) }
 
-    /// Returns the text of the next bytes. At invalid input, the text ends with NUL, so that the parser names the line.
+    /// Returns the text of the next bytes. Invalid input ends it with ``invalid``, so that the parser names the line.
     func convert(_ bytes: [UInt8], isLast: Bool) -> [UInt8] {
         var input: [UInt8] = self.rest + bytes
         var left: Int = input.count
@@ -32,7 +35,7 @@ final class TextConverter {
             while failure == E2BIG { failure = Self.append(to: &text) { iconv(self.descriptor, &next, &left, $0, $1) } }
         }
         self.rest = input.suffix(left)
-        guard failure == 0 || (failure == EINVAL && !isLast) else { return text + [0] }
+        guard failure == 0 || (failure == EINVAL && !isLast) else { return text + [Self.invalid] }
         // Some encodings hold a letter back until they know whether an accent follows.
         if isLast { _ = Self.append(to: &text) { iconv(self.descriptor, nil, nil, $0, $1) } }
         return text

@@ -19,7 +19,7 @@ enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
 /// Turns names and values into the cells of a format.
 struct CellFormatter {
     var format: OutputFormat
-    /// Whether CSV keeps text that a spreadsheet would run as a formula, and bytes that are not UTF-8.
+    /// Whether CSV keeps all text as it is, without a ``FormulaMark`` and without escapes for bytes that are not UTF-8.
     let isRaw: Bool
     let isTerminal: Bool
     /// Whether CSV has quotes around all text.
@@ -46,10 +46,10 @@ struct CellFormatter {
         return scalars.flatMap { ($0 == "\n" || $0 == "\t" ? String($0) : Terminal.safe(String($0))).utf8 }
     }
 
-    func cell(_ cell: DqliteCell) -> [UInt8] {
+    func cell(_ cell: DqliteCell, changes: inout CSVChanges) -> [UInt8] {
         let isJSON = self.format == .json
         if let bytes = cell.bytes?.readableBytesView {
-            if cell.dataType == .text { return self.text(Array(bytes)) }
+            if cell.dataType == .text { return self.text(Array(bytes), changes: &changes) }
             return Array((isJSON ? #"{"blob":"\#(Self.hex(bytes))"}"# : "x'\(Self.hex(bytes))'").utf8)
         }
         switch try? cell.decode(DqliteValue.self) {
@@ -61,7 +61,7 @@ struct CellFormatter {
         }
     }
 
-    func text(_ bytes: [UInt8]) -> [UInt8] {
+    func text(_ bytes: [UInt8], changes: inout CSVChanges) -> [UInt8] {
         switch self.format {
         case .list: return self.printable(bytes)
         case .table, .line: return Array(Terminal.safe(Self.readable(bytes)).utf8)
@@ -82,15 +82,25 @@ struct CellFormatter {
             return self.printable(escaped)
         case .csv:
             var text = self.isRaw && !self.isTerminal ? bytes : self.printable(bytes)
-            if !self.isRaw, Self.mayBeFormula(text) { text.insert(UInt8(ascii: "'"), at: 0) }
-            // Quotes distinguish empty text from NULL. Some spreadsheets also split cells at semicolons and tabs.
-            guard
-                self.quotesText || text.isEmpty
-                    || text.contains(where: { "\",;\t\r\n".utf8.contains($0) || $0 == self.separator })
-            else { return text }
+            if !self.isTerminal, text.count != bytes.count { changes.escaped += 1 }
+            if !self.isRaw, FormulaMark.isNeeded(by: text) {
+                text.insert(FormulaMark.byte, at: 0)
+                changes.marked += 1
+            }
+            guard self.quotesText || self.needsQuotes(text) else { return text }
             let quote = UInt8(ascii: "\"")
             return [quote] + text.replacing([quote], with: [quote, quote]) + [quote]
         }
+    }
+
+    /// Returns `true` if a reader of CSV could take the text without quotes for something else.
+    private func needsQuotes(_ text: [UInt8]) -> Bool {
+        // Empty text would be NULL. Readers skip blank lines, spaces after a separator, and a byte order mark.
+        guard let first = text.first, first > UInt8(ascii: " "), !text.starts(with: "\u{feff}".utf8) else {
+            return true
+        }
+        // Readers that look for the separator also split cells at the other usual ones.
+        return text.contains { "\",;|\t\r\n\0".utf8.contains($0) || $0 == self.separator }
     }
 
     private func printable(_ bytes: [UInt8]) -> [UInt8] {
@@ -108,12 +118,6 @@ struct CellFormatter {
             rest.removeFirst(character?.utf8.count ?? 1)
         }
         return text
-    }
-
-    private static func mayBeFormula(_ text: [UInt8]) -> Bool {
-        let first = String(decoding: text, as: UTF8.self).unicodeScalars.first { !$0.properties.isWhitespace }
-        // Spreadsheets for East Asia also accept the full-width signs.
-        return first.map("=+-@＝＋－＠".unicodeScalars.contains) ?? false
     }
 
     private static func json(_ text: String) -> String {

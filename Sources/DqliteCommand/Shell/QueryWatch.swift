@@ -42,6 +42,7 @@ struct QueryWatch {
             return (rows.columns.names, try await rows.collect())
         }
         results.hasFixedQueries = true
+        var hasReported: Bool = false
         do {
             for try await (columns, rows) in results {
                 guard !columns.isEmpty else { throw Self.notAQuery }
@@ -49,6 +50,7 @@ struct QueryWatch {
                 for row in rows { try printer.print(row) }
                 try printer.finish(isComplete: true)
                 if self.formatter.format != .json { try show("\n") }
+                if !hasReported { hasReported = printer.changes.report() }
             }
         } catch let error as DqliteError where error.server?.resultCodeName == "SQLITE_READONLY" {
             throw Self.notAQuery

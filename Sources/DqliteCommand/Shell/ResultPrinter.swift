@@ -16,12 +16,20 @@ struct ResultPrinter {
     private var held: [[String]] = []
     private var heldSize = 0
     private var widths: [Int]?
+    private(set) var changes: CSVChanges
 
-    /// - Parameter breaksJSON: Whether each row of JSON has its own line.
-    init(columns: [String], formatter: CellFormatter, breaksJSON: Bool = true) {
+    /// - Parameters:
+    ///   - breaksJSON: Whether each row of JSON has its own line.
+    ///   - earlier: The changes in earlier results, to which this one adds its own.
+    init(columns: [String], formatter: CellFormatter, breaksJSON: Bool = true, after earlier: CSVChanges = CSVChanges())
+    {
+        var changes: CSVChanges = earlier
         self.rowSeparator = breaksJSON ? ",\n" : ","
         self.formatter = formatter
-        self.names = (formatter.format == .json ? Self.unique(columns) : columns).map { formatter.text(Array($0.utf8)) }
+        self.names = (formatter.format == .json ? Self.unique(columns) : columns).map {
+            formatter.text(Array($0.utf8), changes: &changes)
+        }
+        self.changes = formatter.showsHeader ? changes : earlier
         if formatter.format == .json {
             self.output += "[".utf8
         } else if formatter.showsHeader, formatter.format != .line {
@@ -30,7 +38,13 @@ struct ResultPrinter {
     }
 
     mutating func print(_ row: DqliteRow) throws(ScriptFailure) {
-        self.add(row.map(self.formatter.cell))
+        let formatter: CellFormatter = self.formatter
+        var cells: [[UInt8]] = row.map { formatter.cell($0, changes: &self.changes) }
+        // Without quotes, the import would take this row for the header of a second file.
+        if formatter.format == .csv, formatter.showsHeader, cells == self.names, cells[0].first != UInt8(ascii: "\"") {
+            cells[0] = Array("\"".utf8) + cells[0] + Array("\"".utf8)
+        }
+        self.add(cells)
         self.hasRows = true
         if self.formatter.isTerminal || self.output.count >= 64 << 10 { try self.flush() }
     }

@@ -30,6 +30,7 @@ actor ScriptRunner {
     private(set) var hasQuit = false
     /// The number of files that `.read` has open.
     private var depth = 0
+    private var changes = CSVChanges()
 
     init(connection: DqliteConnection, database: String, formatter: CellFormatter, splitsTransactions: Bool) {
         self.connection = connection
@@ -80,6 +81,12 @@ actor ScriptRunner {
             try await self.sendBatch()
             throw error
         }
+    }
+
+    /// Says how many cells of CSV the results have changed since the last call.
+    func reportChangedCells() {
+        self.changes.report()
+        self.changes = CSVChanges()
     }
 
     /// Forgets the input that has not run.
@@ -203,11 +210,12 @@ actor ScriptRunner {
 
     private func send(_ statement: ScriptStatement) async throws(ScriptFailure) {
         var printer: ResultPrinter?
+        defer { if let printer { self.changes = printer.changes } }
         do {
             let rows = try await self.connection.query(DqliteQuery(script: statement.text), options: Self.options)
             self.isUntouched = false
             if rows.columns.count > 0 {
-                printer = ResultPrinter(columns: rows.columns.names, formatter: self.formatter)
+                printer = ResultPrinter(columns: rows.columns.names, formatter: self.formatter, after: self.changes)
             }
             for try await row in rows {
                 // A terminal can take many seconds for the rows that have already arrived.
@@ -313,7 +321,7 @@ actor ScriptRunner {
             try await self.read(arguments[0])
         case .dump: try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
         case .import:
-            let file = try CSVImport(arguments: arguments, separator: self.formatter.separator)
+            let file = try CSVImport(arguments: arguments, formatter: self.formatter)
             try await self.timed { () async throws(ScriptFailure) in try await file.run(in: self.session) }
         case .help: try StandardStreams.output(Array(ShellCommand.help.utf8))
         case .quit, .exit:

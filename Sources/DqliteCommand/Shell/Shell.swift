@@ -57,7 +57,9 @@ struct Shell {
             }
             do {
                 try await Keyboard.interruptible { [line] in try await runner.run(line ?? [], isLast: line == nil) }
+                await runner.reportChangedCells()
             } catch {
+                await runner.reportChangedCells()
                 self.report(error)
                 self.formatter = await runner.formatter
                 guard line != nil, await !runner.hasQuit else { return true }

@@ -16,7 +16,8 @@ struct ShellCommand {
         .dump [PATTERN…]      Print the tables as SQL. --data-only omits their schema.
         .import FILE TABLE    Insert all rows of a CSV file, or none. Its options are
                               --skip ROWS, --[no-]header, --separator CHARACTER,
-                              --null TEXT, and --encoding NAME.
+                              --decimal-point, --decimal-comma, --null TEXT,
+                              --encoding NAME, and --raw.
         .help                 Show this text.
         .quit                 Leave, like Ctrl-D. Ctrl-C interrupts a statement.
 
