@@ -102,6 +102,23 @@ struct ScriptTests {
         }
     }
 
+    @Test func splitTransactionKeepsForeignKeysOff() async throws {
+        let schema = """
+            CREATE TABLE parent (id INTEGER PRIMARY KEY); CREATE TABLE child (id REFERENCES parent ON DELETE CASCADE);
+            INSERT INTO parent VALUES (1), (2); INSERT INTO child VALUES (1), (2);
+
+            """
+        let large = "DELETE FROM parent /*\(String(repeating: " ", count: 600_000))*/ WHERE 0;"
+        let (inside, after) = ("DELETE FROM parent WHERE id = 1;", "DELETE FROM parent WHERE id = 2;")
+        let check = "SELECT group_concat(id) FROM child"
+        try await Node.with { node in
+            let script = schema + "BEGIN; PRAGMA foreign_keys = OFF;" + large + inside + "COMMIT;" + after + check
+            let expected = try plainSQLite(schema + inside + "PRAGMA foreign_keys = ON;" + after + check)
+            let ended = try await node.sql("--split-transactions", "--no-header", input: script.utf8)
+            #expect(ended == Node.Ended(output: expected + "\n"))
+        }
+    }
+
     @Test func missingDatabaseIsNamed() async throws {
         try await Node.with { node in
             let absence = "the database \"shop\" does not exist\n"

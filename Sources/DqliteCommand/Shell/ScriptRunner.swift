@@ -166,9 +166,12 @@ actor ScriptRunner {
         }
         guard self.splitsTransactions, self.transaction.needsSplit, let begin = self.transaction.begin else { return }
         try await self.sendBatch()
+        let hasKeys: Bool = try await self.session.hasForeignKeys()
         try await self.send(ScriptStatement("COMMIT", line: statement.line))
         self.transaction.noteSplit(after: statement)
         try await self.send(begin)
+        // If the transaction has turned the keys off, its end turns them on, and their actions would then delete rows.
+        if !hasKeys { try await self.send(ScriptStatement("PRAGMA foreign_keys = OFF", line: statement.line)) }
     }
 
     /// Rejects a statement that was meant for a transaction that has failed, because it would be committed on its own.

@@ -40,6 +40,13 @@ struct ShellSession {
         return rows
     }
 
+    /// Returns `true` if the session enforces foreign keys at the moment.
+    func hasForeignKeys() async throws(ScriptFailure) -> Bool {
+        var isOn: Bool = true
+        try await self.forEachRow(of: "PRAGMA foreign_keys") { row in isOn = (try? row[0].decode(Int.self)) != 0 }
+        return isOn
+    }
+
     /// Runs many statements, or one with many rows, in the open transaction.
     ///
     /// - Returns: `false` if they have failed and were undone. The caller then runs them one by one, to find the line.
