@@ -140,7 +140,6 @@ static PyObject *client_new(PyTypeObject *type, PyObject *arguments, PyObject *P
     self->make_error = Py_NewRef(make_error);
     self->adapt = Py_NewRef(adapt);
     int status = dqlite_client_open(addresses, database, &self->client);
-    if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_STRICT_BINDS, 1);
     if (!status) status = dqlite_client_set_option(self->client, DQLITE_CLIENT_HEARTBEATS, 1);
     if (!status) status = dqlite_client_set_session_setup(self->client, setup);
     if (!status) {

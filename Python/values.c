@@ -66,7 +66,8 @@ static void append(struct cells *cells, const void *bytes, size_t size) {
 void copy_row(const dqlite_client_stmt *stmt, struct cells *cells) {
     for (int column = 0, count = dqlite_client_column_count(stmt); column < count; column++) {
         struct cell cell = {.type = dqlite_client_column_type(stmt, column)};
-        const void *bytes = dqlite_client_column_blob(stmt, column);
+        bool has_bytes = cell.type == DQLITE_CLIENT_TEXT || cell.type == DQLITE_CLIENT_BLOB;
+        const void *bytes = has_bytes ? dqlite_client_column_blob(stmt, column) : NULL;
         if (cell.type == DQLITE_CLIENT_INTEGER) cell.integer = dqlite_client_column_int64(stmt, column);
         if (cell.type == DQLITE_CLIENT_FLOAT) cell.real = dqlite_client_column_double(stmt, column);
         if (bytes) cell.size = (size_t)dqlite_client_column_size(stmt, column);

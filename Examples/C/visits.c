@@ -10,7 +10,6 @@ int main(int argc, char **argv) {
     dqlite_client_stmt *insert = NULL, *count = NULL;
     int status = dqlite_client_open(argv[1], "example", &client);
     if (!status) status = dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 30000);
-    if (!status) status = dqlite_client_set_option(client, DQLITE_CLIENT_STRICT_BINDS, 1);
     if (!status) status = dqlite_client_exec(client, "CREATE TABLE IF NOT EXISTS visit (number)");
     if (!status) status = dqlite_client_prepare(client, "INSERT INTO visit VALUES (?)", &insert);
     if (!status) status = dqlite_client_prepare(client, "SELECT count(*) FROM visit", &count);

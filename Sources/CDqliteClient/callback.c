@@ -58,7 +58,7 @@ static int call(dqlite_client *client, dqlite_client_callback *callback, void *c
 static int control(dqlite_client *client, const char *sql) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    return dqlc_execute(client, client->transaction.session, sql, (struct dqlc_sql_traits){.only_reads = true});
+    return dqlc_execute(client, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
 static int run_in_savepoint(dqlite_client *client, dqlite_client_callback *callback, void *context) {
@@ -102,7 +102,7 @@ static int roll_back_and_confirm(dqlite_client *client) {
     struct dqlc_error error = client->error;
     int status = dqlc_enter(client);
     struct dqlc_sql_traits traits = {.only_reads = true, .confirms = true};
-    if (status == DQLITE_CLIENT_OK) status = dqlc_execute(client, client->transaction.session, "ROLLBACK", traits);
+    if (status == DQLITE_CLIENT_OK) status = dqlc_execute(client, "ROLLBACK", traits);
     // If SQLite has already rolled back, its error waits in the same way.
     if (status != DQLITE_CLIENT_OK && client->error.sqlite_code != NO_TRANSACTION) return status;
     client->error = error;
@@ -135,7 +135,8 @@ static int conclude(dqlite_client *client, bool writes, int value, bool *is_fina
 
 static int
 run_once(dqlite_client *client, bool writes, dqlite_client_callback *callback, void *context, bool *is_final) {
-    int read_mode = client->session ? DQLITE_CLIENT_DEFERRED : DQLITE_CLIENT_READ_ONLY;
+    int read_mode =
+        !client->optimistic && dqlc_tie_to_session(client) ? DQLITE_CLIENT_DEFERRED : DQLITE_CLIENT_READ_ONLY;
     int status = dqlc_begin(client, writes ? DQLITE_CLIENT_EARLY_RESPONSES : read_mode);
     if (status != DQLITE_CLIENT_OK) return status;
     pid_t process = client->process;

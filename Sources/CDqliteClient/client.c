@@ -55,6 +55,7 @@ int dqlite_client_open(const char *addresses, const char *database, dqlite_clien
     client->references = 1;
     client->wake[0] = client->wake[1] = -1;
     client->local_lag = -1;
+    client->session = ++client->last_session_id;
     atomic_init(&client->is_interrupted, false);
     memcpy(client->options, default_options, sizeof default_options);
 
@@ -127,8 +128,10 @@ int dqlite_client_set_option(dqlite_client *client, int option, int64_t value) {
             (long long)value, option, minimum, maximum, unit);
     }
     if (option == DQLITE_CLIENT_SESSION && value != client->options[option]) {
-        int status = dqlc_replace_session(client, value != 0);
+        int status = dqlc_replace_session(client);
         if (status != DQLITE_CLIENT_OK) return status;
+        free(client->renewal.setup);
+        client->renewal.setup = NULL;
     }
     client->options[option] = value;
     return DQLITE_CLIENT_OK;

@@ -1,6 +1,8 @@
 // The columns of a result, and the values of its current row.
 #include "internal.h"
 
+#include <stdio.h>
+
 int dqlite_client_column_count(const dqlite_client_stmt *stmt) {
     return (int)stmt->column_count;
 }
@@ -18,41 +20,82 @@ const char *dqlite_client_column_decltype(const dqlite_client_stmt *stmt, int co
     return has_type ? string_of(&stmt->types[column]) : NULL;
 }
 
-static const Dqlite__Value *value_of(const dqlite_client_stmt *stmt, int column) {
-    static const Dqlite__Value null = DQLITE__VALUE__INIT;
-    if (!stmt->part || column < 0 || (size_t)column >= stmt->column_count) return &null;
+// Returns NULL if there is no such row or column.
+static Dqlite__Value *value_of(const dqlite_client_stmt *stmt, int column) {
+    if (!stmt->part || column < 0 || (size_t)column >= stmt->column_count) return NULL;
     return stmt->part->rows->values[stmt->position + (size_t)column];
 }
 
 int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column) {
     // The protocol also numbers the types as SQLite does.
-    Dqlite__Value__KindCase kind = value_of(stmt, column)->kind_case;
-    return kind == DQLITE__VALUE__KIND__NOT_SET ? DQLITE_CLIENT_NULL : (int)kind;
+    const Dqlite__Value *value = value_of(stmt, column);
+    return !value || value->kind_case == DQLITE__VALUE__KIND__NOT_SET ? DQLITE_CLIENT_NULL : (int)value->kind_case;
+}
+
+// Returns the text of a number, or NULL without memory. The value keeps it as an unknown field, which protobuf-c frees
+// with the row. No field from a node can pass for it, because each of those has a length.
+static const char *text_of_number(Dqlite__Value *value) {
+    ProtobufCMessage *message = &value->base;
+    ProtobufCMessageUnknownField *fields = message->unknown_fields;
+    unsigned count = message->n_unknown_fields;
+    if (count > 0 && fields[count - 1].len == 0) {
+        return (const char *)fields[count - 1].data;
+    }
+    char *text = malloc(DQLC_NUMBER_SIZE);
+    if (!text || !(fields = realloc(fields, (count + 1) * sizeof *fields))) {
+        free(text);
+        return NULL;
+    }
+    if (value->kind_case == DQLITE__VALUE__KIND_REAL) {
+        dqlc_text_of_real(value->real, text);
+    } else {
+        snprintf(text, DQLC_NUMBER_SIZE, "%lld", (long long)value->integer);
+    }
+    fields[count] = (ProtobufCMessageUnknownField){.data = (uint8_t *)text};
+    message->unknown_fields = fields;
+    message->n_unknown_fields++;
+    return text;
 }
 
 int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column) {
     const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_INTEGER) return value->integer;
-    if (value->kind_case != DQLITE__VALUE__KIND_REAL) return 0;
-    if (value->real > -0x1p63 && value->real < 0x1p63) return (int64_t)value->real;
-    return value->real > 0 ? INT64_MAX : value->real < 0 ? INT64_MIN : 0;
+    switch (dqlite_client_column_type(stmt, column)) {
+    case DQLITE_CLIENT_INTEGER:
+        return value->integer;
+    case DQLITE_CLIENT_FLOAT:
+        if (value->real > -0x1p63 && value->real < 0x1p63) return (int64_t)value->real;
+        return value->real > 0 ? INT64_MAX : value->real < 0 ? INT64_MIN : 0;
+    case DQLITE_CLIENT_NULL:
+        return 0;
+    default:
+        return strtoll(dqlite_client_column_text(stmt, column), NULL, 10);
+    }
 }
 
 double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column) {
     const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_INTEGER) return (double)value->integer;
-    return value->kind_case == DQLITE__VALUE__KIND_REAL ? value->real : 0;
+    switch (dqlite_client_column_type(stmt, column)) {
+    case DQLITE_CLIENT_INTEGER:
+        return (double)value->integer;
+    case DQLITE_CLIENT_FLOAT:
+        return value->real;
+    case DQLITE_CLIENT_NULL:
+        return 0;
+    default:
+        return dqlc_real_of_text(dqlite_client_column_text(stmt, column));
+    }
 }
 
 static const ProtobufCBinaryData *bytes_of(const dqlite_client_stmt *stmt, int column) {
-    const Dqlite__Value *value = value_of(stmt, column);
-    if (value->kind_case == DQLITE__VALUE__KIND_TEXT) return &value->text;
-    return value->kind_case == DQLITE__VALUE__KIND_BLOB ? &value->blob : NULL;
+    int type = dqlite_client_column_type(stmt, column);
+    if (type == DQLITE_CLIENT_TEXT) return &value_of(stmt, column)->text;
+    return type == DQLITE_CLIENT_BLOB ? &value_of(stmt, column)->blob : NULL;
 }
 
 const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column) {
+    if (dqlite_client_column_type(stmt, column) == DQLITE_CLIENT_NULL) return NULL;
     const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
-    return bytes ? string_of(bytes) : NULL;
+    return bytes ? string_of(bytes) : text_of_number(value_of(stmt, column));
 }
 
 const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column) {
@@ -61,5 +104,7 @@ const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column
 
 int64_t dqlite_client_column_size(const dqlite_client_stmt *stmt, int column) {
     const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
-    return bytes ? (int64_t)bytes->len : 0;
+    if (bytes) return (int64_t)bytes->len;
+    const char *text = dqlite_client_column_text(stmt, column);
+    return text ? (int64_t)strlen(text) : 0;
 }

@@ -5,8 +5,7 @@
 
 void dqlc_note_changes(dqlite_client *client, int64_t changes, int64_t last_insert_rowid) {
     client->changes = changes;
-    // The node knows nothing of earlier calls, and reports 0 if this one has inserted no row.
-    if (last_insert_rowid != 0 || client->call.may_insert) client->last_insert_rowid = last_insert_rowid;
+    client->last_insert_rowid = last_insert_rowid;
 }
 
 int64_t dqlite_client_changes(const dqlite_client *client) {

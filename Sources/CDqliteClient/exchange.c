@@ -6,8 +6,6 @@ static int finish(dqlite_client *client) {
     struct dqlc_error *error = &client->error;
     const struct dqlc_call *call = &client->call;
     struct dqlc_transaction *transaction = &client->transaction;
-    // The changes that stay in a session end with its transaction, or with its script.
-    bool has_session = transaction->session || call->is_script;
     bool may_commit = call->has_end ? call->has_committed : call->may_commit || !transaction->session;
     // If the transaction continues, the program can still commit what the request has left in it.
     bool continues = transaction->session && call->has_end && call->is_in_transaction && !call->ends_transaction &&
@@ -15,7 +13,7 @@ static int finish(dqlite_client *client) {
     bool leaves_changes = continues && !call->is_idempotent && error->outcome != DQLITE_CLIENT_NOT_COMMITTED;
     if (transaction->is_in_doubt || (leaves_changes && !may_commit)) {
         error->outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
-    } else if (call->is_idempotent || (has_session && !may_commit)) {
+    } else if (call->is_idempotent || (transaction->session && !may_commit)) {
         error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
     } else if (call->is_committed) {
         error->outcome = DQLITE_CLIENT_COMMITTED;
@@ -144,7 +142,7 @@ static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     client->call.has_committed = end->has_committed;
     client->transaction.misses_end = false;
     dqlc_note_session(client, end->optional_session_case ? end->session : NULL);
-    if (client->session && end->in_transaction) client->transaction.session = client->session;
+    if (end->in_transaction) client->transaction.session = client->session;
     if (end->changes_rows) dqlc_note_changes(client, (int64_t)end->rows_affected, end->last_insert_rowid);
 }
 
@@ -153,7 +151,7 @@ static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
     if (client->error.code == DQLITE_CLIENT_TRANSACTION_ENDED && client->call.has_end && client->call.has_committed &&
-        client->transaction.session && !client->session) {
+        client->transaction.session) {
         strcpy(
             client->error.message,
             "the statements after COMMIT were not run, because it has ended the transaction; run them in another call");

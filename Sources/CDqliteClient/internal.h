@@ -217,12 +217,14 @@ struct dqlc_sql_traits {
     bool changes_rows, may_return_rows;
     // Whether the first statement may wait for the write lock and has no rows, like BEGIN or CREATE.
     bool locks_without_rows;
-    // Whether the text has the word INSERT or REPLACE.
-    bool may_insert;
-    // Whether it has the word IMMEDIATE or EXCLUSIVE.
+    // Whether the text has the word IMMEDIATE or EXCLUSIVE.
     bool may_begin_with_lock;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
     bool is_script;
+    // Whether it sets PRAGMA foreign_keys to anything but ON.
+    bool turns_keys_off;
+    // Whether it has a PRAGMA for foreign keys, and nothing else that could leave a setting or a TEMP object.
+    bool sets_only_keys;
     bool has_parameters;
 };
 
@@ -243,14 +245,12 @@ struct dqlc_call {
     bool is_idempotent;
     // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
     bool may_commit, ends_transaction;
-    // Whether a rowid of 0 in the response can be that of a new row.
-    bool may_insert;
-    // The trait of the SQL, and whether a part of its result has arrived.
-    bool locks_without_rows, has_part;
+    // Traits of the SQL.
+    bool locks_without_rows, sets_only_keys;
+    // Whether a part of the result has arrived.
+    bool has_part;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
     bool is_committed;
-    // Whether the request has a session of its own, which ends with it.
-    bool is_script;
     // Whether the node has said what the request has done, and what it has said. See StatementEnd.
     bool has_end, is_in_transaction, has_committed;
     Dqlite__Response__BodyCase expected;
@@ -297,15 +297,16 @@ struct dqlc_counts {
 
 // The state with which a session renews itself.
 struct dqlc_renewal {
-    // The SQL that begins each session, or NULL if the session does not renew itself.
+    // The SQL that begins each session, or NULL if the program has given none.
     char *setup;
-    // The version of the session after its setup, and the last report of the node.
-    uint64_t version;
+    // The last report of the node.
     Dqlite__SessionState state;
     // Whether the session may hold something that its setup does not restore.
     bool holds_more;
     // Whether the session still has the counts of a lost attempt, instead of those of `state`.
     bool needs_counts;
+    // Whether an earlier call may have turned foreign keys off, although the program has not asked for a session.
+    bool needs_keys;
 };
 
 // The wait of dqlite_client_await_change(). There is none if `session` is 0.
@@ -333,7 +334,7 @@ struct dqlite_client {
     dqlite_client_stmt *receiver;
     // The first of the statements whose rows the program is reading, or NULL.
     dqlite_client_stmt *readers;
-    // The session of all calls, or 0 without DQLITE_CLIENT_SESSION, and whether a call may have left state in it.
+    // The session of all calls but snapshots and local reads, and whether a call may have left state in it.
     uint64_t session;
     bool has_used_session;
     struct dqlc_renewal renewal;
@@ -464,7 +465,7 @@ int dqlc_give_up(dqlite_client *client);
 // MARK: transaction.c
 
 // Like dqlc_run() for SQL of the library, whose result does not matter.
-int dqlc_execute(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits);
+int dqlc_execute(dqlite_client *client, const char *sql, struct dqlc_sql_traits traits);
 // Both need dqlc_enter() first.
 int dqlc_begin(dqlite_client *client, int mode);
 int dqlc_commit(dqlite_client *client);
@@ -476,8 +477,6 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id);
 void dqlc_end_transaction(dqlite_client *client);
 // Rolls back the open transaction, and leaves the client's error unchanged.
 void dqlc_roll_back(dqlite_client *client, int64_t deadline);
-// Fails if the script that has just succeeded has left a transaction open in its session.
-int dqlc_check_script(dqlite_client *client);
 // Resets the statements of the transaction whose rows are being read.
 void dqlc_reset_readers(dqlite_client *client);
 // Makes the next step of those statements fail whose rows may show changes that are rolled back.
@@ -492,8 +491,14 @@ int dqlc_fail_in_callback(struct dqlc_error *error, const char *action);
 
 // MARK: session.c
 
-// Replaces the client's session with a new one, or with none.
-int dqlc_replace_session(dqlite_client *client, bool keeps_session);
+// Returns whether calls run in the client's session now, which snapshots and local reads do not.
+bool dqlc_uses_session(const dqlite_client *client);
+// Returns whether they do, and follow the rules of DQLITE_CLIENT_SESSION.
+bool dqlc_acts_like_sqlite(const dqlite_client *client);
+// Returns why the client cannot read outside of its session, or NULL if it can.
+const char *dqlc_tie_to_session(const dqlite_client *client);
+// Replaces the client's session with a new one.
+int dqlc_replace_session(dqlite_client *client);
 // Both return whether the session has ended. A lost session also cannot renew itself.
 bool dqlc_has_left_session(const dqlite_client *client);
 bool dqlc_has_lost_session(const dqlite_client *client);
@@ -504,7 +509,7 @@ void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state)
 // Sets the error for a lost session. `cause` is the error with which the call has noticed that, or NULL.
 int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause);
 // Makes the request of a call part of the client's session. Call this before dqlc_lock().
-int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request);
+int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits);
 // Returns the result of such a call, whose request has ended with `status`.
 int dqlc_leave_session(dqlite_client *client, int status);
 
@@ -549,10 +554,19 @@ void dqlc_record_failure(dqlite_client *client);
 
 // MARK: local.c
 
-// Makes a request a local read, if the client or its transaction only reads. Fails if the request may write.
+// Makes a request of a snapshot or of a client for local reads a local read. Fails if the request may write.
 int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits);
 // Ends the wait for a change, if there is one.
 void dqlc_end_watch(dqlite_client *client);
+
+// MARK: numbers.c
+
+// The space for the text of a number and its NUL.
+enum { DQLC_NUMBER_SIZE = 48 };
+
+// Returns the number with which the text begins, or 0.
+double dqlc_real_of_text(const char *text);
+void dqlc_text_of_real(double real, char text[DQLC_NUMBER_SIZE]);
 
 // MARK: statement.c, rows.c, and columns.c
 

@@ -16,10 +16,8 @@ int dqlite_client_read_locally(dqlite_client *client, int64_t maximum_lag_ms) {
     if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
-    if (client->session) {
-        return dqlc_fail(
-            &client->error, DQLITE_CLIENT_MISUSE, "local reads cannot use the session; use another client");
-    }
+    const char *tie = dqlc_tie_to_session(client);
+    if (tie) return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "local reads cannot use the session, and %s", tie);
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     if (client->local_lag < 0) dqlc_disconnect(client);
@@ -36,7 +34,6 @@ void dqlite_client_read_after(dqlite_client *client, uint64_t token) {
 }
 
 int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits) {
-    if (client->local_lag < 0 && !client->transaction.is_snapshot) return DQLITE_CLIENT_OK;
     if (!traits.only_reads) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "%s can run only a single SELECT or VALUES",
@@ -46,6 +43,7 @@ int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_s
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "in a read-only transaction, run queries with dqlite_client_step()");
     }
+    if (client->transaction.session) request->session_id = client->transaction.session;
     request->read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
     request->maximum_staleness_ms = client->local_lag > 0 ? (uint64_t)client->local_lag : 0;
     request->minimum_commit_index = client->token;

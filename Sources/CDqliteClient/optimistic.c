@@ -110,17 +110,11 @@ static int run_without_lock(dqlite_client *client, void *context) {
 // Only a read-only transaction gets digests, and it cannot use the client's session. The check runs in that session, so
 // it finds any result on which the session's settings or TEMP objects have an effect.
 static int read_snapshot(dqlite_client *client, struct dqlc_optimistic *run) {
-    uint64_t session = client->session;
-    bool has_used_session = client->has_used_session;
-    client->session = 0;
-    client->has_used_session = false;
     client->optimistic = run;
     run->is_recording = true;
     int status = dqlite_client_read(client, run_without_lock, run);
     run->is_recording = false;
     client->optimistic = NULL;
-    client->session = session;
-    client->has_used_session = has_used_session;
     return status;
 }
 

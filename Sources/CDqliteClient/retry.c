@@ -20,8 +20,9 @@ static bool may_repeat(const dqlite_client *client) {
     // The transaction has ended with its leader, so only the program can run it again.
     if (client->transaction.session || client->call.cancellation || error->is_mismatch || error->is_overload)
         return false;
-    // A session chooses with PRAGMA busy_timeout how long it waits for the write lock.
-    if (!dqlc_is_about_leader(error) && (client->session || (error->sqlite_code & 0xff) != DQLC_BUSY)) return false;
+    // With DQLITE_CLIENT_SESSION, the program chooses with PRAGMA busy_timeout how long it waits for the write lock.
+    bool waits_for_lock = (error->sqlite_code & 0xff) == DQLC_BUSY && !dqlc_acts_like_sqlite(client);
+    if (!dqlc_is_about_leader(error) && !waits_for_lock) return false;
     return client->call.is_idempotent || error->outcome == DQLITE_CLIENT_NOT_COMMITTED;
 }
 
@@ -30,7 +31,7 @@ static bool is_resolvable(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (client->call.cancellation || client->transaction.is_in_doubt) return false;
     // The request has changed only the session, which would end if the client asked.
-    if (client->session && client->link && client->call.has_end && !client->call.has_committed) return false;
+    if (client->link && client->call.has_end && !client->call.has_committed) return false;
     // A node that stops interrupts the rows of a committed write.
     return error->outcome == DQLITE_CLIENT_OUTCOME_UNKNOWN ||
            (error->outcome == DQLITE_CLIENT_COMMITTED && error->sqlite_code == DQLC_INTERRUPT);
@@ -97,19 +98,16 @@ static int refresh_index(dqlite_client *client) {
 static int
 attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, Dqlite__Response **response) {
     bool may_commit = client->transaction.session ? client->call.may_commit : !client->call.is_idempotent;
-    // After a COMMIT in the program's own SQL, the program could continue with a session that no longer exists.
-    // With DQLITE_CLIENT_SESSION, its next call reports that.
-    bool is_exactly_once = client->transaction.session && !client->session ? client->call.ends_transaction : may_commit;
     request->exactly_once_session = request->exactly_once_sequence = 0;
     // If the leader failed while the client was idle, a write that is not sent has a known outcome.
     if (may_commit) dqlc_check_connection(client);
     dqlc_refresh_members(client);
     int status = ensure_connection(client);
-    if (status == DQLITE_CLIENT_OK && client->session) status = dqlc_open_session(client);
-    if (status == DQLITE_CLIENT_OK && is_exactly_once && client->link->write_session) status = refresh_index(client);
+    if (status == DQLITE_CLIENT_OK && dqlc_uses_session(client)) status = dqlc_open_session(client);
+    if (status == DQLITE_CLIENT_OK && may_commit && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_link *link = client->link;
-    if (is_exactly_once && link->write_session) {
+    if (may_commit && link->write_session) {
         request->exactly_once_session = link->write_session;
         request->exactly_once_sequence = link->last_request_id + 1;
         *origin = (struct origin){link->cluster, link->applied_index};
@@ -163,22 +161,12 @@ resolve(dqlite_client *client, const Dqlite__Request *write, struct origin origi
     return loss.code;
 }
 
-static int
-repeat(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response **response) {
+static int repeat(dqlite_client *client, Dqlite__Request *request, Dqlite__Response **response) {
     for (int64_t backoff = 0;;) {
         struct origin origin = {0};
-        if (client->call.is_script) {
-            if (request->session_id) dqlc_close_session(client, request->session_id);
-            request->session_id = ++client->last_session_id;
-        }
         int status = attempt(client, request, &origin, response);
         bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
         if (is_resolved) status = resolve(client, request, origin, response);
-        if (client->transaction.session && !client->session &&
-            (client->call.has_end ? client->call.has_committed : traits.may_commit) &&
-            (status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED)) {
-            client->transaction.is_in_doubt = true;
-        }
         if (status == DQLITE_CLIENT_OK || dqlc_has_lost_session(client)) return status;
         bool is_lost =
             is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction.session;
@@ -217,45 +205,31 @@ static void check_transaction(dqlite_client *client) {
     client->error = error;
 }
 
-// Returns whether a call that has failed keeps the transaction that it has begun. As in SQLite, a script does. But the
-// node can stop a request after its BEGIN, and a program that repeats the call would run BEGIN again.
-static bool keeps_new_transaction(const dqlite_client *client, struct dqlc_sql_traits traits) {
-    const struct dqlc_error *error = &client->error;
-    bool is_stopped = client->call.cancellation || error->sqlite_code == DQLC_INTERRUPT;
-    return traits.is_script && !is_stopped && !dqlc_may_pass(error) && !error->is_overload;
-}
-
-int dqlc_run(
+static int run_once(
     dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
     Dqlite__Response **response) {
     int status = client->callback.depth > 0 ? dqlc_check_callback(client, traits) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_transaction *transaction = &client->transaction;
     client->call.is_idempotent = traits.only_reads;
-    client->call.may_commit = traits.may_commit;
     client->call.ends_transaction = traits.ends_transaction;
-    client->call.may_insert = traits.may_insert;
+    client->call.sets_only_keys = traits.sets_only_keys;
     client->call.locks_without_rows = traits.locks_without_rows;
     client->call.expected = expected;
-    client->call.is_script = traits.is_script && !transaction->session && expected == DQLITE__RESPONSE__BODY_RESULT;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
-    request->wants_end = transaction->session ? !transaction->is_snapshot : !traits.only_reads;
     request->accepts_early_response =
         transaction->accepts_early_responses && !traits.ends_transaction && !traits.confirms;
-    if (transaction->session) {
-        request->session_id = transaction->session;
-        request->in_transaction = !transaction->is_snapshot;
-    }
     bool had_transaction = transaction->session;
     if (!had_transaction) dqlc_save_counts(client);
-    bool is_inside = request->in_transaction && !traits.ends_transaction && !traits.confirms;
-    status = client->session ? dqlc_enter_session(client, request) : dqlc_localize(client, request, traits);
+    bool uses_session = dqlc_uses_session(client);
+    bool is_inside = had_transaction && uses_session && !traits.ends_transaction && !traits.confirms;
+    status = uses_session ? dqlc_enter_session(client, request, traits) : dqlc_localize(client, request, traits);
     if (status != DQLITE_CLIENT_OK) return status;
     // Otherwise, the response would be the same whether SQLite has ended the transaction or the node has lost it.
     if (traits.confirms) request->in_transaction = false;
     dqlc_lock(client);
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
-    status = repeat(client, request, traits, response);
+    status = repeat(client, request, response);
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !transaction->is_rolled_back;
     bool is_connected = client->link && !dqlc_has_left_session(client);
     if (has_failed && is_inside && is_connected && !client->call.has_end) check_transaction(client);
@@ -266,22 +240,54 @@ int dqlc_run(
     if (transaction->session && !had_transaction) transaction->has_begun_with_lock = traits.may_begin_with_lock;
     // The program's own COMMIT or ROLLBACK has succeeded.
     if (status == DQLITE_CLIENT_OK && is_inside && client->call.has_end && !client->call.is_in_transaction) {
-        if (client->session && !client->call.has_committed) dqlc_undo_readers(client);
+        if (!client->call.has_committed) dqlc_undo_readers(client);
         dqlc_end_transaction(client);
     }
-    if (client->call.is_script) {
-        if (status == DQLITE_CLIENT_OK) {
-            status = dqlc_check_script(client);
-            if (status != DQLITE_CLIENT_OK) dqlc_response_free(*response);
-        }
-        dqlc_close_session(client, request->session_id);
-    }
-    if (client->session) status = dqlc_leave_session(client, status);
+    if (uses_session) status = dqlc_leave_session(client, status);
     dqlc_unlock(client);
-    if (status == DQLITE_CLIENT_OK) return status;
-    dqlc_note_cause(client);
-    if (transaction->session && !had_transaction && !keeps_new_transaction(client, traits)) dqlc_roll_back(client, 0);
+    if (status != DQLITE_CLIENT_OK) dqlc_note_cause(client);
     return status;
+}
+
+// Returns whether a call keeps the transaction that it has begun.
+static bool keeps_new_transaction(const dqlite_client *client, struct dqlc_sql_traits traits, int status) {
+    // Only the library's own BEGIN counts as a read.
+    if (status == DQLITE_CLIENT_OK) return traits.only_reads || dqlc_acts_like_sqlite(client);
+    // As in SQLite, a script that has failed does. But the node can stop a request after its BEGIN, and a program that
+    // repeats the call would run BEGIN again.
+    const struct dqlc_error *error = &client->error;
+    bool is_stopped = client->call.cancellation || error->sqlite_code == DQLC_INTERRUPT;
+    return dqlc_acts_like_sqlite(client) && traits.is_script && !is_stopped && !dqlc_may_pass(error) &&
+           !error->is_overload;
+}
+
+int dqlc_run(
+    dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
+    Dqlite__Response **response) {
+    struct dqlc_error *error = &client->error;
+    bool had_transaction = client->transaction.session;
+    for (int64_t backoff = 0;;) {
+        int status = run_once(client, request, traits, expected, response);
+        if (had_transaction || !client->transaction.session || keeps_new_transaction(client, traits, status))
+            return status;
+        struct dqlc_call call = client->call;
+        if (status == DQLITE_CLIENT_OK) {
+            dqlc_response_free(*response);
+            *response = NULL;
+            status = dqlc_fail(
+                error, DQLITE_CLIENT_ERROR,
+                "the call has left a transaction open, which was rolled back; end it with COMMIT, or use "
+                "dqlite_client_begin() or DQLITE_CLIENT_SESSION");
+            if (call.has_committed) error->outcome = DQLITE_CLIENT_COMMITTED;
+        }
+        dqlc_roll_back(client, 0);
+        // The rollback has undone what was open. But a repetition could still find TEMP rows of this attempt.
+        if (call.has_end && !call.has_committed && !dqlc_may_pass(error)) error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
+        if (dqlc_acts_like_sqlite(client) || call.cancellation || !dqlite_client_error_is_temporary(client))
+            return status;
+        client->call = (struct dqlc_call){.deadline = call.deadline};
+        if (!dqlc_back_off(client, &backoff)) return dqlc_give_up(client);
+    }
 }
 
 int dqlite_client_connect(dqlite_client *client) {

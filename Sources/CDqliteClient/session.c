@@ -1,11 +1,42 @@
-// The one session that a client keeps with DQLITE_CLIENT_SESSION (rule 74).
+// The one session that a client keeps (rule 74).
 //
-// The node says after each statement whether a transaction is open. For a session with a setup, it also reports a
-// version, which rises with everything that a new session would lack. The client replaces a session that the program
-// has used only if it still has the version of its setup.
+// The node says after each statement whether a transaction is open. It also reports a version, which rises with
+// everything that a new session would lack. The client replaces a session that the program has used only if the version
+// has not risen since its setup.
+//
+// Unless the program has asked for the session, foreign keys are on again after each call. A dump turns them off and
+// never on, and the program's later writes must not go unchecked because of that.
 #include "internal.h"
 
-int dqlc_replace_session(dqlite_client *client, bool keeps_session) {
+static bool is_requested(const dqlite_client *client) {
+    return client->options[DQLITE_CLIENT_SESSION] != 0;
+}
+
+static bool renews_itself(const dqlite_client *client) {
+    return client->renewal.setup || !is_requested(client);
+}
+
+bool dqlc_uses_session(const dqlite_client *client) {
+    return !client->transaction.is_snapshot && client->local_lag < 0;
+}
+
+bool dqlc_acts_like_sqlite(const dqlite_client *client) {
+    return is_requested(client) && dqlc_uses_session(client);
+}
+
+const char *dqlc_tie_to_session(const dqlite_client *client) {
+    if (is_requested(client)) return "DQLITE_CLIENT_SESSION is set; use another client";
+    if (!client->renewal.holds_more) return NULL;
+    return "it has got settings or TEMP objects; call dqlite_client_reset_session(), or use another client";
+}
+
+static void take_new_session(dqlite_client *client) {
+    dqlc_close_session(client, client->session);
+    client->session = ++client->last_session_id;
+    client->renewal.needs_keys = false;
+}
+
+int dqlc_replace_session(dqlite_client *client) {
     if (client->callback.depth > 0) return dqlc_fail_in_callback(&client->error, "replace the session");
     if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
@@ -15,13 +46,8 @@ int dqlc_replace_session(dqlite_client *client, bool keeps_session) {
     }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    if (client->session) dqlc_close_session(client, client->session);
-    client->session = keeps_session ? ++client->last_session_id : 0;
-    client->has_used_session = false;
-    if (!keeps_session) {
-        free(client->renewal.setup);
-        client->renewal.setup = NULL;
-    }
+    take_new_session(client);
+    client->has_used_session = client->renewal.holds_more = false;
     return status;
 }
 
@@ -30,7 +56,7 @@ int dqlite_client_set_session_setup(dqlite_client *client, const char *setup) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the setup of a session cannot have a parameter");
     }
     char *copy = strdup(setup);
-    int status = copy ? dqlc_replace_session(client, true) : dqlc_fail_memory(&client->error);
+    int status = copy ? dqlc_replace_session(client) : dqlc_fail_memory(&client->error);
     free(status == DQLITE_CLIENT_OK ? client->renewal.setup : copy);
     if (status != DQLITE_CLIENT_OK) return status;
     client->renewal.setup = copy;
@@ -39,40 +65,50 @@ int dqlite_client_set_session_setup(dqlite_client *client, const char *setup) {
 }
 
 int dqlite_client_reset_session(dqlite_client *client) {
-    if (!client->session) {
-        return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "the client has no session; set DQLITE_CLIENT_SESSION");
-    }
     if (client->callback.depth == 0) dqlite_client_rollback(client);
-    return dqlc_replace_session(client, true);
+    return dqlc_replace_session(client);
 }
 
 bool dqlc_has_left_session(const dqlite_client *client) {
-    return client->has_used_session && (!client->link || client->link->session != client->session);
+    return client->has_used_session && dqlc_uses_session(client) &&
+           (!client->link || client->link->session != client->session);
 }
 
 bool dqlc_has_lost_session(const dqlite_client *client) {
-    return dqlc_has_left_session(client) && (!client->renewal.setup || client->renewal.holds_more);
+    return dqlc_has_left_session(client) && (!renews_itself(client) || client->renewal.holds_more);
 }
 
 void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state) {
     struct dqlc_renewal *renewal = &client->renewal;
-    if (!state || state->version != renewal->version) renewal->holds_more = true;
-    if (!state) return;
+    if (!state) {
+        // A program that has not asked for a session cannot count on the settings of a call that has failed.
+        if (is_requested(client)) renewal->holds_more = true;
+        return;
+    }
+    if (state->version != renewal->state.version) {
+        renewal->needs_keys = !is_requested(client);
+        if (is_requested(client) || !client->call.sets_only_keys) renewal->holds_more = true;
+    }
     renewal->state.version = state->version;
     renewal->state.last_insert_rowid = state->last_insert_rowid;
     renewal->state.changes = state->changes;
     renewal->state.total_changes = state->total_changes;
 }
 
-static int run_setup(dqlite_client *client) {
+static int run_first(dqlite_client *client, const char *sql) {
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
-    exec.sql = client->renewal.setup;
+    exec.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.session_id = client->session;
     request.wants_end = request.wants_session_state = true;
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
     request.exec_sql = &exec;
-    int status = *exec.sql ? dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_RESULT) : DQLITE_CLIENT_OK;
+    return dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_RESULT);
+}
+
+static int run_setup(dqlite_client *client) {
+    const char *setup = client->renewal.setup;
+    int status = setup && *setup ? run_first(client, setup) : DQLITE_CLIENT_OK;
     if (status != DQLITE_CLIENT_OK) {
         dqlc_add_advice(&client->error, "; this happened in the setup of the session");
     } else if (client->transaction.session) {
@@ -89,28 +125,29 @@ static int set_up(dqlite_client *client) {
     int status = run_setup(client);
     if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
-        renewal->version = renewal->state.version;
-        renewal->holds_more = false;
+        renewal->holds_more = renewal->needs_keys = false;
+        earlier.state.version = renewal->state.version;
         if (is_renewal) renewal->state = earlier.state;
         return status;
     }
     // The next attempt must not find a part of the setup.
     *renewal = earlier;
     dqlc_end_transaction(client);
-    if (client->link) {
-        dqlc_close_session(client, client->session);
-        client->session = ++client->last_session_id;
-    }
+    if (client->link) take_new_session(client);
     return status;
 }
 
 int dqlc_open_session(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (client->link->session == client->session) {
+        if (renewal->needs_keys && !client->transaction.session) {
+            int status = run_first(client, "PRAGMA foreign_keys = ON");
+            if (status != DQLITE_CLIENT_OK) return status;
+            renewal->needs_keys = false;
+        }
         return renewal->needs_counts ? dqlc_send_counts(client, &renewal->state) : DQLITE_CLIENT_OK;
     }
-    if (!renewal->setup) renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
-    int status = renewal->setup ? set_up(client) : DQLITE_CLIENT_OK;
+    int status = set_up(client);
     if (status != DQLITE_CLIENT_OK) return status;
     client->link->session = client->session;
     renewal->needs_counts = false;
@@ -132,19 +169,29 @@ int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause) {
     return client->error.code;
 }
 
-int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request) {
+int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits) {
+    const struct dqlc_transaction *transaction = &client->transaction;
+    if (!is_requested(client) && !transaction->session) {
+        if (traits.turns_keys_off && !traits.is_script) {
+            return dqlc_fail(
+                &client->error, DQLITE_CLIENT_MISUSE,
+                "PRAGMA foreign_keys would end with this call; put it into one script or transaction with the "
+                "statements that need it, or set DQLITE_CLIENT_SESSION");
+        }
+        // Unlike one that has had a setting, a new session can use the node's shared connections.
+        if (client->renewal.needs_keys && !client->renewal.holds_more) take_new_session(client);
+    }
     request->session_id = client->session;
     request->wants_end = request->wants_session_state = true;
-    // The statements of a callback cannot commit, and none may follow the end of its transaction.
-    bool is_in_callback = client->callback.depth > 0;
+    // The client has begun such a transaction itself, and no statement may follow its end.
+    bool is_own = transaction->session && (client->callback.depth > 0 || !is_requested(client));
     // This field would reject the statements that follow a COMMIT. Without it, the node reports a lost transaction only
     // once, so it has to guard the requests after that.
-    request->in_transaction = client->transaction.session &&
-                              (is_in_callback || client->transaction.is_rolled_back || client->transaction.misses_end);
-    // The text does not tell whether a statement such as RELEASE commits. But a batch cannot end a transaction.
-    bool is_in_savepoint = client->transaction.session && request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
-    client->call.may_commit = !client->call.is_idempotent && !is_in_callback && !is_in_savepoint;
-    client->call.is_script = false;
+    request->in_transaction =
+        is_own || (transaction->session && (transaction->is_rolled_back || transaction->misses_end));
+    // In other transactions, the text does not tell whether a statement such as RELEASE commits. But a batch cannot.
+    bool is_in_savepoint = transaction->session && request->body_case == DQLITE__REQUEST__BODY_ATOMIC_BATCH;
+    client->call.may_commit = is_own ? traits.may_commit : !client->call.is_idempotent && !is_in_savepoint;
     request->sends_heartbeats = client->options[DQLITE_CLIENT_HEARTBEATS] != 0;
     return request->sends_heartbeats ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
 }

@@ -61,7 +61,7 @@ static const char *next_token(const char *token) {
 // `word` is in lowercase. This comparison, unlike strncasecmp, does not depend on the locale.
 static bool is_word(const char *token, const char *word) {
     for (; *word; token++, word++) {
-        if ((*token | 0x20) != *word) return false;
+        if ((*token >= 'A' && *token <= 'Z' ? *token | 0x20 : *token) != *word) return false;
     }
     return !is_in_word((unsigned char)*token);
 }
@@ -115,6 +115,41 @@ static bool has_to(const char *token) {
     return is_word(token, "to");
 }
 
+// Like is_word(), but the word may be in quotes.
+static bool is_name(const char *token, const char *word) {
+    return *token && is_word(token + (strchr("'\"`[", *token) != NULL), word);
+}
+
+static bool is_one_of(const char *token, const char (*words)[20], size_t count) {
+    while (count > 0 && !is_name(token, words[count - 1])) count--;
+    return count > 0;
+}
+
+// Finds what the text does to foreign keys. The node reports only that a session has changed, and not what.
+static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
+    static const char on[][20] = {"on", "1", "true", "yes"};
+    // The rebuild of a table often has these PRAGMAs, which change no setting.
+    static const char passing[][20] = {"foreign_key_check", "integrity_check", "quick_check", "user_version",
+                                       "application_id",    "journal_mode",    "synchronous", "optimize"};
+    bool sets_more = false;
+    for (const char *token = skip_blanks(sql), *next; *token; token = next) {
+        next = next_token(token);
+        if (is_word(token, "create") && (is_word(next, "temp") || is_word(next, "temporary"))) sets_more = true;
+        if (*next == '.' && is_name(token, "temp")) sets_more = true;
+        if (!is_word(token, "pragma")) continue;
+        const char *name = *next_token(next) == '.' ? next_token(next_token(next)) : next, *sign = next_token(name);
+        if (is_name(name, "foreign_keys") && (*sign == '=' || *sign == '(')) {
+            traits->sets_only_keys = true;
+            if (!is_one_of(next_token(sign), on, sizeof on / sizeof *on)) traits->turns_keys_off = true;
+        } else if (is_name(name, "defer_foreign_keys")) {
+            traits->sets_only_keys = true;
+        } else if (!is_one_of(name, passing, sizeof passing / sizeof *passing)) {
+            sets_more = true;
+        }
+    }
+    if (sets_more) traits->sets_only_keys = false;
+}
+
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     struct dqlc_sql_traits traits = {0};
     size_t statements = 0, pragmas = 0;
@@ -126,7 +161,6 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     }
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;
-        if (is_word(token, "insert") || is_word(token, "replace")) traits.may_insert = true;
         if (is_word(token, "immediate") || is_word(token, "exclusive")) traits.may_begin_with_lock = true;
         if (is_parameter(token)) traits.has_parameters = true;
     }
@@ -138,6 +172,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (size_t index = 0; index < sizeof locking / sizeof *locking; index++) {
         if (is_word(first, locking[index])) traits.locks_without_rows = true;
     }
+    if (pragmas > 0) scan_settings(sql, &traits);
     traits.is_script = statements > 1 && statements > pragmas;
     return traits;
 }

@@ -65,7 +65,7 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.
-static int count_parameters(dqlite_client *client, const char *sql, uint64_t *count) {
+static int count_parameters(dqlite_client *client, const char *sql, bool sets_only_keys, uint64_t *count) {
     Dqlite__PrepareRequest prepare = DQLITE__PREPARE_REQUEST__INIT;
     prepare.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
@@ -73,9 +73,10 @@ static int count_parameters(dqlite_client *client, const char *sql, uint64_t *co
     request.body_case = DQLITE__REQUEST__BODY_PREPARE;
     request.prepare = &prepare;
     Dqlite__Response *response;
-    struct dqlc_sql_traits traits = {.only_reads = true};
+    // A PRAGMA can take effect while it is prepared.
+    struct dqlc_sql_traits traits = {.only_reads = true, .sets_only_keys = sets_only_keys};
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_STATEMENT, &response);
-    bool keeps_session = client->transaction.session || client->session;
+    bool keeps_session = client->transaction.session || dqlc_uses_session(client);
     if (!keeps_session) dqlc_close_session(client, request.session_id);
     if (status != DQLITE_CLIENT_OK) return status;
     *count = response->statement->parameter_count;
@@ -94,8 +95,9 @@ static int count_parameters(dqlite_client *client, const char *sql, uint64_t *co
 int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_stmt **result) {
     *result = NULL;
     uint64_t count = 0;
+    struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
     int status = dqlc_enter(client);
-    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, &count);
+    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.sets_only_keys, &count);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
     if (status != DQLITE_CLIENT_OK) return status;
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
@@ -103,7 +105,7 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     stmt->client = client;
     client->references++;
     stmt->sql = strdup(sql);
-    stmt->traits = dqlc_sql_scan(sql);
+    stmt->traits = traits;
     // For a size of 0, calloc may return NULL.
     stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
     stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);
@@ -162,7 +164,7 @@ const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int ind
 // Replaces a parameter with a value of the given kind, and returns the value, or NULL if that is a misuse.
 static Dqlite__Value *bind_kind(dqlite_client_stmt *stmt, int index, Dqlite__Value__KindCase kind) {
     if (stmt->rolled_back_in) dqlc_reset_quietly(stmt);
-    if (stmt->client->options[DQLITE_CLIENT_STRICT_BINDS] && check_idle(stmt) != DQLITE_CLIENT_OK) return NULL;
+    if (check_idle(stmt) != DQLITE_CLIENT_OK) return NULL;
     if (index < 1 || (size_t)index > stmt->parameter_count) {
         dqlc_fail(
             &stmt->client->error, DQLITE_CLIENT_MISUSE, "there is no parameter %d; the statement has %zu, from 1 on",

@@ -1,15 +1,12 @@
-// Transactions. Each has a session of its own, so that it leaves no state behind, unless the client keeps one.
+// Transactions. A read-only one is a snapshot with a session of its own, and the others run in the client's session.
 #include "internal.h"
 
 #include <unistd.h>
 
-int dqlc_execute(dqlite_client *client, uint64_t session_id, const char *sql, struct dqlc_sql_traits traits) {
+int dqlc_execute(dqlite_client *client, const char *sql, struct dqlc_sql_traits traits) {
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.session_id = session_id;
-    // Later requests of the transaction follow its BEGIN in this.
-    request.sends_heartbeats = !client->transaction.session && client->options[DQLITE_CLIENT_HEARTBEATS];
     request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
     request.exec_sql = &exec;
     Dqlite__Response *response;
@@ -40,17 +37,14 @@ static int open_snapshot(dqlite_client *client, uint64_t session_id) {
     return status;
 }
 
-static int open_transaction(dqlite_client *client, uint64_t session_id, int mode) {
-    if (mode == DQLITE_CLIENT_READ_ONLY) return open_snapshot(client, session_id);
+static int open_transaction(dqlite_client *client, int mode) {
     if (client->local_lag >= 0) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE, "a client for local reads needs the mode DQLITE_CLIENT_READ_ONLY");
     }
-    int status = client->options[DQLITE_CLIENT_HEARTBEATS] ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
-    if (status != DQLITE_CLIENT_OK) return status;
     const char *sql = mode == DQLITE_CLIENT_DEFERRED ? "BEGIN DEFERRED" : "BEGIN IMMEDIATE";
     client->transaction.accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
-    return dqlc_execute(client, session_id, sql, (struct dqlc_sql_traits){.only_reads = true});
+    return dqlc_execute(client, sql, (struct dqlc_sql_traits){.only_reads = true});
 }
 
 void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
@@ -62,10 +56,9 @@ void dqlc_close_session(dqlite_client *client, uint64_t session_id) {
     dqlc_notify(client, &request);
 }
 
-// Closing the session also rolls back a transaction that SQLite has kept open after a failed COMMIT.
 void dqlc_end_transaction(dqlite_client *client) {
     if (!client->transaction.session) return;
-    if (!client->session) dqlc_close_session(client, client->transaction.session);
+    if (client->transaction.is_snapshot) dqlc_close_session(client, client->transaction.session);
     // A later transaction in the same session must not reset these statements.
     for (dqlite_client_stmt *stmt = client->readers; stmt; stmt = stmt->next_reader) stmt->transaction = 0;
     client->error.outcome = dqlite_client_error_outcome(client);
@@ -77,16 +70,6 @@ void dqlc_note_cause(dqlite_client *client) {
     if (dqlc_may_pass(&client->error) || dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST) {
         client->transaction.cause = client->error;
     }
-}
-
-int dqlc_check_script(dqlite_client *client) {
-    if (!client->call.has_end || !client->call.is_in_transaction) return DQLITE_CLIENT_OK;
-    dqlc_fail(
-        &client->error, DQLITE_CLIENT_ERROR,
-        "the script has left a transaction open, which was rolled back; end it with COMMIT, or use "
-        "dqlite_client_begin() or DQLITE_CLIENT_SESSION");
-    if (client->call.has_committed) client->error.outcome = DQLITE_CLIENT_COMMITTED;
-    return client->error.code;
 }
 
 void dqlc_reset_readers(dqlite_client *client) {
@@ -110,9 +93,9 @@ int dqlite_client_transaction_state(const dqlite_client *client) {
 }
 
 int dqlc_begin(dqlite_client *client, int mode) {
-    uint64_t session_id = client->session ? client->session : ++client->last_session_id;
-    int status = open_transaction(client, session_id, mode);
-    client->transaction.session = session_id;
+    uint64_t snapshot = mode == DQLITE_CLIENT_READ_ONLY ? ++client->last_session_id : 0;
+    int status = snapshot ? open_snapshot(client, snapshot) : open_transaction(client, mode);
+    client->transaction.session = snapshot ? snapshot : client->session;
     client->transaction.has_begun_with_lock = mode != DQLITE_CLIENT_DEFERRED;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     return status;
@@ -126,10 +109,11 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
     if (client->transaction.session) {
         return dqlc_fail(&client->error, DQLITE_CLIENT_MISUSE, "a transaction is open; commit it or roll it back");
     }
-    if (client->session && mode == DQLITE_CLIENT_READ_ONLY) {
+    const char *tie = mode == DQLITE_CLIENT_READ_ONLY ? dqlc_tie_to_session(client) : NULL;
+    if (tie) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE,
-            "a read-only transaction cannot use the session; use DQLITE_CLIENT_DEFERRED, or another client");
+            "unlike dqlite_client_read(), DQLITE_CLIENT_READ_ONLY cannot use the session, and %s", tie);
     }
     int status = dqlc_enter(client);
     return status == DQLITE_CLIENT_OK ? dqlc_begin(client, mode) : status;
@@ -137,14 +121,10 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
 
 int dqlc_commit(dqlite_client *client) {
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
-    int status = client->transaction.is_snapshot ? DQLITE_CLIENT_OK
-                                                 : dqlc_execute(client, client->transaction.session, "COMMIT", traits);
-    // As in SQLite, a session can correct a deferred foreign key, and commit again.
-    if (status != DQLITE_CLIENT_OK && client->session) return status;
-    // A program that repeats its transaction must not get the rows of this attempt.
-    if (status != DQLITE_CLIENT_OK) dqlc_reset_readers(client);
-    if (status != DQLITE_CLIENT_OK && dqlite_client_error_is_temporary(client)) dqlc_restore_counts(client);
-    dqlc_end_transaction(client);
+    int status = client->transaction.is_snapshot ? DQLITE_CLIENT_OK : dqlc_execute(client, "COMMIT", traits);
+    if (status == DQLITE_CLIENT_OK) dqlc_end_transaction(client);
+    // As in SQLite, a program with DQLITE_CLIENT_SESSION can correct a deferred foreign key, and commit again.
+    if (status != DQLITE_CLIENT_OK && !dqlc_acts_like_sqlite(client)) dqlc_roll_back(client, 0);
     return status;
 }
 
@@ -159,7 +139,7 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
     bool may_be_repeated =
         client->transaction.cause.code && dqlc_may_pass(&client->transaction.cause) && !client->transaction.is_in_doubt;
-    if (client->session) {
+    if (dqlc_acts_like_sqlite(client)) {
         dqlc_undo_readers(client);
         for (dqlite_client_stmt *stmt = client->readers, *next; stmt; stmt = next) {
             next = stmt->next_reader;
@@ -172,21 +152,20 @@ void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
         // A writer would keep the lock until the last row has arrived. A reader receives as many rows as it can.
         bool may_hold_lock = client->transaction.may_have_written || client->transaction.has_begun_with_lock;
         if (may_hold_lock || dqlc_enter(client) != DQLITE_CLIENT_OK) dqlc_cancel_unread(client);
-        // A ROLLBACK that times out costs the session.
-        int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
-        if (deadline < earliest) deadline = earliest;
     } else {
         dqlc_reset_readers(client);
     }
+    // A ROLLBACK that times out costs the session.
+    int64_t earliest = dqlc_now() + dqlc_patience(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS);
+    if (deadline < earliest) deadline = earliest;
     // Wait for the node, so that the write lock is free when this function returns.
     if (!client->transaction.is_snapshot && dqlc_enter(client) == DQLITE_CLIENT_OK) {
         client->call.deadline = deadline;
         // The interrupt of a callback is the reason for this rollback.
         client->call.ignores_interrupts = client->callback.is_active;
-        int status =
-            dqlc_execute(client, client->transaction.session, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
+        int status = dqlc_execute(client, "ROLLBACK", (struct dqlc_sql_traits){.only_reads = true});
         if (status != DQLITE_CLIENT_OK && status != DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_disconnect(client);
-    } else if (client->session) {
+    } else if (!client->transaction.is_snapshot) {
         dqlc_disconnect(client);
     }
     client->error = error;

@@ -77,6 +77,8 @@ int main(int argc, char **argv) {
         test_statements(argv[2]);
         test_reading(argv[2]);
         test_scripts(argv[2]);
+        test_conversions(argv[2]);
+        test_settings(argv[2]);
         test_sessions(argv[2]);
         test_renewal(argv[2]);
         test_callbacks(argv[2]);

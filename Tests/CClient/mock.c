@@ -43,6 +43,7 @@ static void respond_normally(struct mock *mock, int socket, const Dqlite__Reques
     // By the number of the request: the number of its response. All responses are empty messages.
     static const uint8_t kinds[] = {[12] = 28, [20] = 21, [24] = 25, [27] = 28, [28] = 26, [29] = 27, [36] = 23};
     unsigned kind = request->body_case < sizeof kinds ? kinds[request->body_case] : 0;
+    if (request->body_case == DQLITE__REQUEST__BODY_RESUME_SESSION) kind = DQLITE__RESPONSE__BODY_EMPTY;
     uint64_t id = request->request_id;
     uint8_t bytes[] = {6, 0x08, (uint8_t)(id | 0x80), (uint8_t)(id >> 7), (uint8_t)(kind << 3 | 2), 1, 0};
     if (kind) transmit(mock, socket, bytes, sizeof bytes);

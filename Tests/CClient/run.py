@@ -96,7 +96,15 @@ def disturb(verb: str, node: LocalNode, cluster: SimpleNamespace) -> None:
         {"kill": node.kill, "stop": node.stop, "start": node.start}[verb]()
 
 
+def make_locale():
+    """Compiles the locale "comma". It lacks most categories, so localedef exits with 1."""
+    pathlib.Path("characters").write_text("CHARMAP\n<U0000>..<U007F> \\x00\nEND CHARMAP\n")
+    source = 'LC_NUMERIC\ndecimal_point ","\nthousands_sep "."\ngrouping 3\nEND LC_NUMERIC\n'
+    subprocess.run(["localedef", "--quiet", "--force", "--charmap=./characters", "./comma"], input=source, text=True)
+
+
 def test_with_sanitizers(dqlite):
+    make_locale()
     run("clang", "-fuse-ld=lld", "-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all",
         "-pthread", *WARNINGS, "-Wl,--wrap=clock_gettime,--wrap=poll,--wrap=sched_yield",
         f"-I{CLIENT}/include", f"-I{BINDINGS}/include", *CLIENT.glob("*.c"), *HERE.glob("*.c"),

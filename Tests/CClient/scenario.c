@@ -87,7 +87,8 @@ static void *answer(void *argument) {
     char *sql = strchr(caller->line, ' '), *value = NULL;
     *sql = 0;
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, strtol(sql + 1, &sql, 10)));
-    int status = (client->session && !client->renewal.setup ? run_in_session : run)(client, caller->line, sql, &value);
+    bool steps_all = client->options[DQLITE_CLIENT_SESSION] && !client->renewal.setup;
+    int status = (steps_all ? run_in_session : run)(client, caller->line, sql, &value);
     caller->is_busy = false;
     if (status) {
         const char *outcome = outcomes[dqlite_client_error_outcome(client)];

@@ -36,20 +36,23 @@ static const char *const scripts[][8] = {
     {"begin", ADD("c"), "COMMIT", ADD("d")},
     {"begin", ADD("c") "; END", "begin", ADD("d"), ">ROLLBACK"},
     {"begin", ADD("c"), "INSERT OR ROLLBACK INTO author VALUES (1, 'x')"},
+    {"PRAGMA case_sensitive_like = ON;" ADD("Tmp1") ";" ADD("tmp2"), "DELETE FROM author WHERE name LIKE 'tmp%'"},
+    {"CREATE TEMP TABLE book (id, author); INSERT INTO book VALUES (7, 7)", "DELETE FROM book"},
+    {"PRAGMA foreign_keys = OFF; CREATE TEMP TABLE x AS SELECT 1", "DELETE FROM author WHERE id IN x"},
+    {">PRAGMA legacy_alter_table = OFF", ">PRAGMA busy_timeout = 9", "PRAGMA cache_size = 9", "PRAGMA query_only = 1",
+     ADD("c")},
+    {"begin", "CREATE TEMP TABLE book (id, author)", "commit", ">INSERT INTO book VALUES (7, 7)"},
+    {ADD("c"), "UPDATE book SET author = last_insert_rowid()"},
 };
 
 // These need DQLITE_CLIENT_SESSION.
 static const char *const sessions[][8] = {
     {"PRAGMA foreign_keys = OFF; CREATE TABLE n (id INTEGER PRIMARY KEY, name)",
      "INSERT INTO n SELECT * FROM author; DROP TABLE author; ALTER TABLE n RENAME TO author"},
-    {">PRAGMA legacy_alter_table = OFF", ">PRAGMA busy_timeout = 9", "PRAGMA cache_size = 9", "PRAGMA query_only = 1",
-     ADD("c")},
     {">BEGIN", ">" ADD("c"), ADD("a"), "BEGIN", ">COMMIT", "COMMIT"},
     {"SAVEPOINT a", ADD("c"), ">SAVEPOINT b", ADD("d"), "ROLLBACK TO b", ">RELEASE a"},
     {"BEGIN", "COMMIT; BEGIN", ADD("c"), "ROLLBACK; BEGIN", ADD("d"), "commit"},
     {"BEGIN; SELEC", ADD("c"), "ROLLBACK"},
-    {"begin", "CREATE TEMP TABLE book (id, author)", "commit", ">INSERT INTO temp.book VALUES (7, 7)"},
-    {ADD("c"), "UPDATE book SET author = last_insert_rowid()"},
     {"BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO book VALUES (3, 3)", "COMMIT", ADD("c"), "COMMIT"},
 };
 
@@ -68,7 +71,7 @@ static int run(dqlite_client *client, const char *sql) {
 
 static void compare_rows(dqlite_client *client, sqlite3 *plain) {
     const char *sql = "SELECT (SELECT json_group_array(id || name) FROM (SELECT * FROM author ORDER BY id)) ||"
-                      "(SELECT json_group_array(id || author) FROM book) ||"
+                      "(SELECT json_group_array(id || author) FROM main.book) ||"
                       "(SELECT group_concat(sql) FROM sqlite_schema)";
     sqlite3_stmt *expected;
     CHECK(sqlite3_prepare_v2(plain, sql, -1, &expected, NULL) == SQLITE_OK && sqlite3_step(expected) == SQLITE_ROW);
@@ -81,7 +84,7 @@ static void compare_rows(dqlite_client *client, sqlite3 *plain) {
 
 static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call) {
 #define HOLDS(condition) check(condition, call, client, __FILE__, __LINE__)
-    bool is_own_session = !keeps_session && sqlite3_get_autocommit(plain) && strcmp(call, "begin") != 0;
+    bool is_outside = !keeps_session && sqlite3_get_autocommit(plain) && strcmp(call, "begin") != 0;
     int changes = sqlite3_total_changes(plain);
     int expected = sqlite3_exec(plain, call + (*call == '>'), NULL, NULL, NULL), status = run(client, call);
     HOLDS((status == DQLITE_CLIENT_OK) == (expected == SQLITE_OK));
@@ -93,8 +96,8 @@ static void compare_call(dqlite_client *client, sqlite3 *plain, const char *call
         HOLDS(dqlite_client_changes(client) == sqlite3_changes(plain));
         HOLDS(!strstr(call, "INSERT") || dqlite_client_last_insert_rowid(client) == sqlite3_last_insert_rowid(plain));
     }
-    // The state of a script ends with its call.
-    if (is_own_session) {
+    // A script's transaction, and its setting for foreign keys, end with its call.
+    if (is_outside) {
         sqlite3_exec(plain, "ROLLBACK", NULL, NULL, NULL);
         CHECK(sqlite3_exec(plain, "PRAGMA foreign_keys = ON", NULL, NULL, NULL) == SQLITE_OK);
     }
@@ -138,7 +141,7 @@ static void script_must_end_its_transaction(dqlite_client *client) {
     CHECK(dqlite_client_error_outcome(client) == DQLITE_CLIENT_NOT_COMMITTED);
     CHECK(integer(client, "SELECT count(*) FROM book") == 2);
     // A connection has at most 256 sessions.
-    for (int count = 0; count < 300; count++) OK(dqlite_client_exec(client, "CREATE TEMP TABLE x (a); SELECT 1"));
+    for (int count = 0; count < 300; count++) OK(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF; SELECT 1"));
 }
 
 static void trigger_commits_nothing(dqlite_client *client) {
@@ -176,12 +179,10 @@ static void rowid_outlasts_other_statements(dqlite_client *client) {
     CHECK(dqlite_client_last_insert_rowid(client) == 0);
 }
 
-static void strict_binds_need_a_reset(dqlite_client *client) {
+static void binds_need_a_reset(dqlite_client *client) {
     dqlite_client_stmt *stmt = prepare(client, "SELECT id FROM author WHERE id = ?");
     OK(dqlite_client_bind_int64(stmt, 1, 1));
     ROW(stmt);
-    OK(dqlite_client_bind_int64(stmt, 1, 1));
-    OK(dqlite_client_set_option(client, DQLITE_CLIENT_STRICT_BINDS, 1));
     FAILS(dqlite_client_bind_int64(stmt, 1, 2), MISUSE, NOT_COMMITTED, "still being read");
     FAILS(dqlite_client_bind_text(stmt, 1, "2", -1), MISUSE, NOT_COMMITTED, "still being read");
     OK(dqlite_client_reset(stmt));
@@ -200,6 +201,6 @@ void test_scripts(const char *addresses) {
     RUN(changes_that_remain_are_reported, client);
     RUN(statement_after_commit_is_a_lasting_error, client);
     RUN(rowid_outlasts_other_statements, client);
-    RUN(strict_binds_need_a_reset, client);
+    RUN(binds_need_a_reset, client);
     dqlite_client_close(client);
 }

@@ -277,10 +277,8 @@ static void nothing_bypasses_the_session(dqlite_client *client) {
     FAILS(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 0), MISUSE, NOT_COMMITTED, "transaction is open");
     dqlite_client_rollback(client);
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 0));
-    const char *calls[] = {"BEGIN", "PRAGMA legacy_alter_table = OFF", "CREATE TEMP TABLE x (a)"};
-    for (int index = 0; index < 3; index++) {
-        FAILS(dqlite_client_exec(client, calls[index]), ERROR, NOT_COMMITTED, "DQLITE_CLIENT_SESSION");
-    }
+    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "DQLITE_CLIENT_SESSION");
+    FAILS(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF"), MISUSE, NOT_COMMITTED, "DQLITE_CLIENT_SESSION");
 }
 
 void test_sessions(const char *addresses) {

@@ -35,7 +35,6 @@ static void every_type_survives(dqlite_client *client) {
         CHECK(dqlite_client_column_type(select, 0) == DQLITE_CLIENT_INTEGER);
         CHECK(dqlite_client_column_int64(select, 0) == integers[index]);
         CHECK(dqlite_client_column_double(select, 0) == (double)integers[index]);
-        CHECK(dqlite_client_column_text(select, 0) == NULL);
     }
     CHECK(dqlite_client_changes(client) == 1 && dqlite_client_last_insert_rowid(client) == 7);
     const double reals[] = {0, -2.5, DBL_MIN, DBL_MAX, -INFINITY};
@@ -125,8 +124,7 @@ static void errors_have_code_and_outcome(dqlite_client *client) {
     FAILS(dqlite_client_exec(client, "INSERT INTO u VALUES (2); INSERT INTO u VALUES (1)"), ERROR, COMMITTED, "UNIQUE");
     CHECK(integer(client, "SELECT count(*) FROM u") == 2);
     FAILS(dqlite_client_exec(client, "INSERT INTO missing VALUES (1)"), ERROR, NOT_COMMITTED, "no such table: missing");
-    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "");
-    FAILS(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF"), ERROR, NOT_COMMITTED, "");
+    FAILS(dqlite_client_exec(client, "BEGIN"), ERROR, NOT_COMMITTED, "left a transaction open");
     FAILS(dqlite_client_prepare(client, "SELEC 1", &stmt), ERROR, NOT_COMMITTED, "syntax error");
     CHECK(stmt == NULL);
     FAILS(dqlite_client_prepare(client, "SELECT 1; SELECT 2", &stmt), ERROR, NOT_COMMITTED, "tail");

@@ -36,6 +36,8 @@ void test_polling(void);
 void test_statements(const char *addresses);
 void test_reading(const char *addresses);
 void test_scripts(const char *addresses);
+void test_conversions(const char *addresses);
+void test_settings(const char *addresses);
 void test_sessions(const char *addresses);
 void test_renewal(const char *addresses);
 void test_callbacks(const char *addresses);

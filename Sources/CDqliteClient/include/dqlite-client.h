@@ -85,7 +85,7 @@ enum {
     DQLITE_CLIENT_PROTOCOL_ERROR = 10,
     // The transaction has already ended. Call dqlite_client_rollback().
     DQLITE_CLIENT_TRANSACTION_ENDED = 11,
-    // Only with a session: it has ended, and cannot renew itself. Call dqlite_client_reset_session().
+    // The session has ended, and cannot renew itself. Call dqlite_client_reset_session().
     DQLITE_CLIENT_SESSION_LOST = 12,
     // Not errors: the results of dqlite_client_step().
     DQLITE_CLIENT_ROW = 100,
@@ -169,10 +169,9 @@ enum {
     DQLITE_CLIENT_HEARTBEATS = 7,
     // 1 asks for the types that dqlite_client_column_decltype() returns (0). This makes short queries slower.
     DQLITE_CLIENT_DECLARED_TYPES = 8,
-    // 1 makes dqlite_client_bind_*() fail with DQLITE_CLIENT_MISUSE while the statement's rows are being read, as in
-    // SQLite (0). Set it in new programs: after a forgotten dqlite_client_reset(), a step would return an old row.
+    // Has no effect, because binds are always strict.
     DQLITE_CLIENT_STRICT_BINDS = 9,
-    // 1 runs all calls in one session (0); see "Sessions". dqlite_client_set_session_setup() sets it too.
+    // 1 lets SQL control transactions and foreign keys (0); see "Sessions". dqlite_client_set_session_setup() sets it.
     DQLITE_CLIENT_SESSION = 10
 };
 
@@ -196,30 +195,37 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 
 // MARK: Sessions
 //
-// With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite. PRAGMA settings and TEMP objects last
-// from call to call. SQL can begin and end transactions, and dqlite_client_transaction_state() follows it. The client
-// asks for the lost response of any statement that commits. If an error ends the transaction of an earlier call, all
-// statements fail until you call dqlite_client_rollback().
+// A client runs its calls in one session on the leader, so PRAGMA settings and TEMP objects last from call to call. The
+// session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
+//
+// The node reports whether the session gets a setting, a TEMP object, or TEMP rows. If it has not, the session renews
+// itself: the client replaces one that has ended, and carries over the results of last_insert_rowid(), changes(), and
+// total_changes(). Otherwise, all statements fail with DQLITE_CLIENT_SESSION_LOST, so that none runs without its
+// settings. That error has an outcome, and is not temporary. Such a session also excludes local reads and the mode
+// DQLITE_CLIENT_READ_ONLY. Undoing the change does not help, so call dqlite_client_reset_session() when you no longer
+// need it. Put lasting settings into dqlite_client_set_session_setup().
+//
+// By default, two things end with the call that has begun them outside a transaction. One is a transaction of its SQL,
+// which is rolled back. The other is PRAGMA foreign_keys = OFF, which does not count as a setting. A call fails if it
+// leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs.
+//
+// With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite instead. PRAGMA foreign_keys lasts, and
+// PRAGMA busy_timeout limits the wait for the write lock. SQL can begin and end transactions, and
+// dqlite_client_transaction_state() follows it. The client asks for the lost response of any statement that commits. If
+// an error ends the transaction of an earlier call, all statements fail until you call dqlite_client_rollback(). The
+// option excludes local reads and DQLITE_CLIENT_READ_ONLY, and the session then renews itself only if it has a setup.
 //
 // A call outside a transaction that times out, is interrupted, or fails with SQLITE_BUSY leaves none open. The rollback
-// can take another DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction, as in
-// SQLite.
-//
-// The session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
-// Unless it renews itself, all statements then fail with DQLITE_CLIENT_SESSION_LOST, so none runs without its settings.
-// That error has an outcome, and is not temporary.
-//
-// A session excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
+// can take another DQLITE_CLIENT_PROBE_TIMEOUT_MS. After other errors, a script with BEGIN keeps its transaction if
+// DQLITE_CLIENT_SESSION is set, as in SQLite.
 
-// Gives the client a new session that renews itself. Use this in bindings for other languages. `setup` is SQL that runs
-// before the first statement of this session and of each later one, such as "PRAGMA recursive_triggers = ON", or "". It
-// must be safe to repeat, and must leave no transaction open. If it fails, so does the call that has needed it.
+// Sets DQLITE_CLIENT_SESSION, and gives the client a new session that renews itself. Use this in bindings for other
+// languages. `setup` is SQL that runs before the first statement of this session and of each later one, such as
+// "PRAGMA recursive_triggers = ON", or "". It must be safe to repeat, and must leave no transaction open. If it fails,
+// so does the call that has needed it.
 //
-// The node reports whether the session gets a setting, a TEMP object, or TEMP rows after its setup. If it has not, the
-// client replaces a session that has ended, and carries over the results of last_insert_rowid(), changes(), and
-// total_changes(). A failover then has the same effects as without a session. Otherwise, statements fail with
-// DQLITE_CLIENT_SESSION_LOST. Undoing such a change does not help. A statement outside of a transaction counts as such
-// a change if the client gets neither its response nor its receipt.
+// Only changes after the setup prevent a renewal. A statement outside of a transaction counts as such a change if the
+// client gets neither its response nor its receipt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
@@ -227,16 +233,11 @@ DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, con
 DQLITE_CLIENT_API int dqlite_client_reset_session(dqlite_client *client);
 
 // MARK: Statements
-//
-// Outside a transaction, each call may run on another leader than the previous one. No state lasts from one call to the
-// next, so the node rejects a call that is only BEGIN, a TEMP object, or PRAGMA settings. To keep such state, set
-// DQLITE_CLIENT_SESSION.
 
 // Runs one or more statements without parameters, and discards their rows. The first error ends the call, and the
 // statements before it keep their effect. SQL with a parameter fails with DQLITE_CLIENT_MISUSE.
 //
-// Outside a transaction, a script of several statements can have its own transactions, TEMP objects, and PRAGMA
-// settings. These end with the call. If the script leaves a transaction open, that is rolled back, and the call fails.
+// Outside a transaction, a script can have its own transactions, and can turn foreign keys off; see "Sessions".
 DQLITE_CLIENT_API int dqlite_client_exec(dqlite_client *client, const char *sql);
 
 // Lets the leader check one statement, and stores it in `*stmt`, or NULL if the call fails. The statement remains
@@ -255,7 +256,8 @@ DQLITE_CLIENT_API int dqlite_client_parameter_index(const dqlite_client_stmt *st
 DQLITE_CLIENT_API const char *dqlite_client_parameter_name(const dqlite_client_stmt *stmt, int index);
 
 // These functions set a parameter for all later runs of the statement. The first parameter has the index 1. Unlike in
-// SQLite, a statement runs only if all of its parameters are set.
+// SQLite, a statement runs only if all of its parameters are set. As in SQLite, they fail with DQLITE_CLIENT_MISUSE
+// while its rows are being read, so call dqlite_client_reset() first.
 DQLITE_CLIENT_API int dqlite_client_bind_null(dqlite_client_stmt *stmt, int index);
 DQLITE_CLIENT_API int dqlite_client_bind_int64(dqlite_client_stmt *stmt, int index, int64_t value);
 DQLITE_CLIENT_API int dqlite_client_bind_double(dqlite_client_stmt *stmt, int index, double value);
@@ -273,8 +275,6 @@ DQLITE_CLIENT_API int dqlite_client_execute(dqlite_client_stmt *stmt);
 // Return the results of sqlite3_changes() and sqlite3_last_insert_rowid() for the last successful dqlite_client_exec()
 // or dqlite_client_execute(), or for the last INSERT, UPDATE, or DELETE that dqlite_client_step() has run. With
 // RETURNING, they return -1 and 0 until its last row has arrived.
-//
-// The rowid lasts until the next call with INSERT or REPLACE. If that call adds no row, the rowid can be 0.
 DQLITE_CLIENT_API int64_t dqlite_client_changes(const dqlite_client *client);
 DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *client);
 
@@ -310,18 +310,18 @@ enum {
     DQLITE_CLIENT_NULL = 5
 };
 
-// These functions read a value of the current row. If there is no such row or column, the value is NULL. Unlike in
-// SQLite, they do not convert between numbers and text, so check the type or use CAST.
+// These functions read a value of the current row. If there is no such row or column, the value is NULL. They convert
+// between types like sqlite3_column_*(), in every locale. The type of the value stays the same.
 DQLITE_CLIENT_API int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column);
-// Returns an INTEGER, a FLOAT that is rounded toward zero and clamped, or 0 for other types.
+// Return a number. Text counts as far as it begins with one, and NULL is 0. Integers are truncated and clamped.
 DQLITE_CLIENT_API int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column);
-// Returns a FLOAT, the nearest value to an INTEGER, or 0 for other types.
 DQLITE_CLIENT_API double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column);
-// Return the bytes of a TEXT or BLOB, followed by a NUL, or NULL for other types. The bytes are valid until the next
+// Return the bytes of a TEXT or BLOB, or the text of a number, followed by a NUL. A FLOAT gets 15 significant digits.
+// Return NULL for NULL, or if there is no memory for the text of a number. The bytes are valid until the next
 // dqlite_client_step(), dqlite_client_reset(), or dqlite_client_finalize() of this statement.
 DQLITE_CLIENT_API const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column);
 DQLITE_CLIENT_API const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column);
-// Returns the size of a TEXT or BLOB in bytes, without the added NUL, or 0 for other types.
+// Returns the number of these bytes, without the added NUL.
 DQLITE_CLIENT_API int64_t dqlite_client_column_size(const dqlite_client_stmt *stmt, int column);
 
 // MARK: Transactions
@@ -377,9 +377,7 @@ enum {
 
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
-// use savepoints and TEMP objects, which end with the transaction. COMMIT or ROLLBACK at the end of a call ends it
-// too. SQLite ignores PRAGMA foreign_keys in a transaction, so rebuild a table with DQLITE_CLIENT_SESSION, or with one
-// script for dqlite_client_exec().
+// use savepoints. COMMIT or ROLLBACK at the end of a call ends it too.
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the
@@ -392,7 +390,7 @@ DQLITE_CLIENT_API int dqlite_client_commit(dqlite_client *client);
 // Rolls back the transaction. If the node does not confirm the rollback, the client closes the connection, which has
 // the same effect. Does nothing outside a transaction.
 //
-// Without a session, this first resets the transaction's statements whose rows are being read. With a session, it
+// By default, this first resets the transaction's statements whose rows are being read. With DQLITE_CLIENT_SESSION, it
 // resets only writes. If the transaction may hold the write lock, it also cancels a query that is still running. A
 // query continues with the rows that have arrived, unless the transaction had written before it. Where rows are
 // missing, a step fails with DQLITE_CLIENT_TRANSACTION_ENDED. A bind or dqlite_client_execute() resets the query. Reset

@@ -83,7 +83,7 @@ static void read_row(const dqlite_client_stmt *stmt) {
         int type = dqlite_client_column_type(stmt, column);
         const char *bytes = dqlite_client_column_text(stmt, column);
         require(type >= DQLITE_CLIENT_INTEGER && type <= DQLITE_CLIENT_NULL);
-        require((bytes != NULL) == (type == DQLITE_CLIENT_TEXT || type == DQLITE_CLIENT_BLOB));
+        require((bytes != NULL) == (type != DQLITE_CLIENT_NULL));
         require(!bytes || bytes[dqlite_client_column_size(stmt, column)] == 0);
         require(strlen(dqlite_client_column_name(stmt, column)) < DQLC_MAXIMUM_ENVELOPE);
         dqlite_client_column_int64(stmt, column);

@@ -1,0 +1,114 @@
+// What lasts from call to call in a client without options. scripts.c compares the results with SQLite.
+#include "lossy.h"
+
+#define DUMP "PRAGMA foreign_keys=OFF; BEGIN; INSERT INTO child VALUES (7); DELETE FROM child; COMMIT;"
+
+static void check_keys(dqlite_client *client) {
+    FAILS(dqlite_client_exec(client, "INSERT INTO child VALUES (7)"), ERROR, NOT_COMMITTED, "FOREIGN KEY");
+}
+
+static void foreign_keys_end_with_their_script(dqlite_client *client) {
+    const char *scripts[] = {
+        DUMP,
+        "PRAGMA main.\"foreign_keys\"(0); INSERT INTO child VALUES (7); DELETE FROM child; PRAGMA foreign_key_check",
+        DUMP "PRAGMA user_version = 2; PRAGMA foreign_keys = ON",
+        "PRAGMA foreign_keys = OFF; BEGIN; mistake",
+    };
+    for (int has_state = 0; has_state < 2; has_state++) {
+        if (has_state) OK(dqlite_client_exec(client, "CREATE TEMP TABLE mark AS SELECT 5"));
+        for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
+            CHECK_CLIENT((dqlite_client_exec(client, scripts[index]) == DQLITE_CLIENT_OK) == (index < 3));
+            check_keys(client);
+        }
+        dqlite_client_finalize(prepare(client, "PRAGMA foreign_keys = OFF"));
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+        check_keys(client);
+        dqlite_client_rollback(client);
+        FAILS(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF"), MISUSE, NOT_COMMITTED, "would end");
+        OK(dqlite_client_exec(client, "PRAGMA foreign_keys = ON"));
+        // The scripts have left nothing that a new session would lack.
+        if (!has_state) cut_connection();
+        CHECK(integer(client, has_state ? "SELECT * FROM mark" : "SELECT 5") == 5);
+    }
+    OK(dqlite_client_reset_session(client));
+}
+
+static int read_mark(dqlite_client *client, void *context) {
+    (void)context;
+    CHECK(integer(client, "SELECT count(*) FROM t") == 1);
+    return DQLITE_CLIENT_OK;
+}
+
+static void nothing_runs_without_the_state(dqlite_client *client) {
+    const char *scripts[] = {
+        "CREATE TEMP TABLE t (x); INSERT INTO t VALUES (1)", DUMP "CREATE TEMPORARY TABLE t AS SELECT 1",
+        DUMP "CREATE TABLE [temp].t AS SELECT 1", DUMP "PRAGMA case_sensitive_like = ON"};
+    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
+        OK(dqlite_client_exec(client, scripts[index]));
+        if (index < 3) OK(dqlite_client_read(client, read_mark, NULL));
+        FAILS(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY), MISUSE, NOT_COMMITTED, "reset_session");
+        FAILS(dqlite_client_read_locally(client, 0), MISUSE, NOT_COMMITTED, "reset_session");
+        cut_connection();
+        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        OK(dqlite_client_reset_session(client));
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY));
+        CHECK(integer(client, "SELECT count(*) FROM t") == 0);
+        OK(dqlite_client_commit(client));
+    }
+}
+
+static void unknown_outcome_keeps_the_client_usable(dqlite_client *client) {
+    // This receives all earlier responses.
+    OK(dqlite_client_exec(client, "SELECT 1"));
+    impatient = client;
+    loss = RESPONSE;
+    FAILS(dqlite_client_exec(client, "INSERT INTO t VALUES (1) --~"), CONNECTION_LOST, OUTCOME_UNKNOWN, "");
+    impatient = NULL;
+    CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+}
+
+static void lost_script_runs_once(dqlite_client *client) {
+    for (enum loss kind = REQUEST; kind <= RESPONSE; kind++) {
+        loss = kind;
+        OK(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF; BEGIN; INSERT INTO child VALUES (7); COMMIT --~"));
+        check_keys(client);
+        CHECK(integer(client, "DELETE FROM child RETURNING x") == 7);
+    }
+}
+
+static int release_lock(void *holder) {
+    static int calls;
+    if (++calls >= 3) dqlite_client_rollback(holder);
+    return 0;
+}
+
+static void busy_script_runs_again(dqlite_client *client, const char *addresses) {
+    dqlite_client *holder = open_patiently(addresses, "settings");
+    CHECK(dqlite_client_begin(holder, DQLITE_CLIENT_IMMEDIATE) == DQLITE_CLIENT_OK);
+    dqlite_client_set_interrupt_hook(client, release_lock, holder);
+    OK(dqlite_client_exec(client, "PRAGMA busy_timeout = 0; BEGIN; INSERT INTO t VALUES (1); COMMIT"));
+    dqlite_client_set_interrupt_hook(client, NULL, NULL);
+    STATE(NO_TRANSACTION);
+    CHECK(integer(holder, "DELETE FROM t RETURNING x") == 1);
+    dqlite_client_close(holder);
+    OK(dqlite_client_reset_session(client));
+}
+
+static void local_reads_can_follow_a_dump(dqlite_client *client) {
+    OK(dqlite_client_exec(client, DUMP "INSERT INTO t VALUES (3)"));
+    OK(dqlite_client_read_locally(client, 0));
+    CHECK(integer(client, "SELECT x FROM t") == 3);
+}
+
+void test_settings(const char *addresses) {
+    dqlite_client *client = open_patiently(addresses, "settings");
+    make_lossy(client);
+    OK(dqlite_client_exec(client, "CREATE TABLE t (x PRIMARY KEY); CREATE TABLE child (x REFERENCES t)"));
+    RUN(foreign_keys_end_with_their_script, client);
+    RUN(nothing_runs_without_the_state, client);
+    RUN(unknown_outcome_keeps_the_client_usable, client);
+    RUN(lost_script_runs_once, client);
+    RUN(busy_script_runs_again, client, addresses);
+    RUN(local_reads_can_follow_a_dump, client);
+    dqlite_client_close(client);
+}
