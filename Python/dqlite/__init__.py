@@ -6,6 +6,8 @@
 See docs/python.md.
 """
 
+from sqlite3 import register_adapter
+
 from ._batch import Batch
 from ._connection import LEGACY_TRANSACTION_CONTROL, Connection
 from ._cursor import Cursor, Row
@@ -38,7 +40,6 @@ from ._values import (
     TimeFromTicks,
     Timestamp,
     TimestampFromTicks,
-    register_adapter,
 )
 
 __all__ = [

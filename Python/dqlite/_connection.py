@@ -6,6 +6,7 @@ import os
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextvars import ContextVar
 from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar, overload
 
@@ -24,8 +25,10 @@ LEGACY_TRANSACTION_CONTROL: Final = -1
 _DEFAULT_TIMEOUT = 5.0
 _numbers = itertools.count()
 _LONGEST_MS = 2**31 - 1
-# SQLite rejects or ignores these in a transaction. That includes PRAGMA foreign_keys.
+# SQLite rejects these in a transaction, or lets them last only until its end.
 _NEVER_BEGIN = frozenset(["BEGIN", "PRAGMA", "VACUUM"])
+# The calls of write(), read(), and optimistic() inside which the current thread or greenlet runs.
+_calls = ContextVar[tuple[object, ...]]("calls", default=())
 
 
 class Connection:
@@ -65,6 +68,10 @@ class Connection:
         self._transaction: Transaction | None = None
         # An object that stands for the current run of a function in write() or read().
         self._run: object = None
+        # An object that stands for the outermost call of such a function, in `_calls`.
+        self._call: object = None
+        # The number of `with` blocks that have begun and not ended.
+        self._block_count = 0
         # The batch of the running function in optimistic().
         self._writes: Batch | None = None
         # The iterators that executemany() has taken in the current run of the outermost function, and in earlier runs.
@@ -158,13 +165,20 @@ class Connection:
     def executebatch(self, batch: Batch, /) -> list[Cursor]:
         """Runs all statements or none, in one round trip, and returns a cursor with the results of each.
 
-        Outside a transaction, the batch commits by itself, and survives a failover. Inside one, it uses a savepoint.
+        Outside a transaction, the batch commits by itself, and survives a failover. Inside one, it uses a savepoint. In
+        a `with` block, a batch that may write begins a transaction if an INSERT would.
         """
         if not isinstance(batch, Batch):
             raise TypeError(f"executebatch() needs a dqlite.Batch, not {type(batch).__name__}")
         with self._lock:
             self._check_open()
+            self._check_caller()
             try:
+                is_in_block = self._block_count > 0 and not batch._only_reads and self._begin_mode("INSERT") is not None
+                if is_in_block and not self._client.transaction_state():
+                    self._transaction = None
+                    # After a query of the batch, its writes could no longer wait for the lock.
+                    self._client.begin(True)
                 self._begin_for("")
                 results = self._client.run_batch(batch._statements)
             except _errors.Error as error:
@@ -195,12 +209,16 @@ class Connection:
     def __enter__(self) -> Self:
         with self._lock:
             self._check_open()
+            self._check_caller()
             if self._run:
                 raise ProgrammingError("a function in write() or read() cannot use `with connection`; nest a write()")
+        # No call follows, after which a signal handler could raise an exception.
+        self._block_count += 1
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         """Commits, or rolls back after an exception. As in sqlite3, the connection stays open."""
+        self._block_count -= 1
         with self._lock:
             try:
                 if kind is None:
@@ -283,7 +301,11 @@ class Connection:
 
         with self._lock:
             self._check_open()
+            self._check_caller()
             outer_run, outer_errors, outer_writes = self._run, self._open_errors, self._writes
+            if not outer_run:
+                self._call = object()
+            token = _calls.set((*_calls.get(), self._call))
             try:
                 try:
                     outputs = self._client.transact(run, kind)
@@ -295,6 +317,7 @@ class Connection:
             finally:
                 # This comes before any call, because a signal handler can raise an exception after each call.
                 self._run, self._open_errors, self._writes = outer_run, outer_errors, outer_writes
+                _calls.reset(token)
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
                 if not outer_run:
@@ -312,7 +335,18 @@ class Connection:
         if self._is_closed:
             raise ProgrammingError("the connection is closed")
 
+    def _check_caller(self) -> None:
+        """Keeps other greenlets out of a function's transaction. A lock from before gevent's patch lets them pass.
+
+        Call this with the lock.
+        """
+        if self._run and self._call not in _calls.get():
+            raise ProgrammingError(
+                "another greenlet is running write() or read() on this connection; give each greenlet its own, or "
+                "open the connection after monkey.patch_all()")
+
     def _check_outside_of_function(self, action: str) -> None:
+        self._check_caller()
         if self._run:
             raise ProgrammingError(f"a function in write() or read() cannot {action}; return, or raise an exception")
 
@@ -325,6 +359,11 @@ class Connection:
     def _is_in_function(self) -> bool:
         """True while write() or read() runs its function, and so owns the transaction."""
         return self._run is not None
+
+    @property
+    def _has_written(self) -> bool:
+        """True if a transaction is open or lost, and has run a statement that may write."""
+        return self._transaction is not None and self._transaction.has_written and self.in_transaction
 
     @property
     def _has_only_read(self) -> bool:

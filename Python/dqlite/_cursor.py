@@ -192,6 +192,7 @@ class Cursor:
 
     def _clear(self) -> None:
         self._check_open()
+        self.connection._check_caller()
         self._rows, self._remainder, self.description, self.rowcount = [], None, None, -1
         self.connection._is_interrupted = False
 

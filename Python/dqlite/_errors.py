@@ -1,18 +1,10 @@
 """The exceptions of DB-API. They derive from those of sqlite3, which libraries catch around a caller's connection."""
 
 import re
-from types import SimpleNamespace
-from typing import Any, Literal, cast
+import sqlite3
+from typing import Literal
 
 from . import _library
-
-try:
-    import sqlite3
-except ImportError:
-    # Python can be built without this module.
-    _NAMES = """Warning Error InterfaceError DatabaseError DataError OperationalError IntegrityError InternalError
-        ProgrammingError NotSupportedError""".split()
-    sqlite3 = cast(Any, SimpleNamespace(**{name: type(name, (Exception,), {}) for name in _NAMES}))
 
 Outcome = Literal["not committed", "committed", "unknown"]
 

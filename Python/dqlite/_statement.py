@@ -2,14 +2,16 @@
 
 import re
 from collections.abc import Mapping
+from itertools import repeat
+from sqlite3 import PrepareProtocol, adapt
 from typing import Any, Protocol
 
 from . import _library
 from ._errors import ProgrammingError
-from ._values import adapters
 
 # As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
+_PROTOCOLS = repeat(PrepareProtocol)
 _BLANKS = r"(?:[ \t\n\f\r\ufeff;]|--[^\n]*|/\*.*?(?:\*/|\Z))*+"
 _NAME = r"""(?:"[^"]*")+|(?:'[^']*')+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+"""
 _DROP_TABLE = re.compile(
@@ -68,7 +70,10 @@ class Statement:
 
 
 def values_for(names: tuple[str | None, ...], parameters: Any) -> tuple[object, ...]:
-    """Returns a value for each parameter of a statement, whose parameters have these names."""
+    """Returns a value for each parameter of a statement, whose parameters have these names.
+
+    It applies the adapters of sqlite3, and `__conform__`.
+    """
     if type(parameters) is not tuple:
         if type(parameters) is not list and isinstance(parameters, Mapping):
             parameters = [_look_up(name, parameters) for name in names]
@@ -77,10 +82,7 @@ def values_for(names: tuple[str | None, ...], parameters: Any) -> tuple[object, 
         parameters = tuple(parameters)
     if len(parameters) != len(names):
         raise ProgrammingError(f"the statement has {len(names)} parameters, but got {len(parameters)} values")
-    if adapters:
-        return tuple(adapters[type(value)](value) if type(value) in adapters else value for value in parameters)
-    values: tuple[object, ...] = parameters
-    return values
+    return tuple(map(adapt, parameters, _PROTOCOLS, parameters))
 
 
 def _look_up(name: str | None, parameters: Mapping[str, object]) -> object:

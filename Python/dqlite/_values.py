@@ -1,14 +1,9 @@
 """The types of DB-API, and parameters that SQLite has no type for."""
 
 import datetime
-from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import ProgrammingError
-
-T = TypeVar("T")
-
-adapters: dict[type, Callable[[Any], object]] = {}
 
 Binary, Date, Time, Timestamp = memoryview, datetime.date, datetime.time, datetime.datetime
 # As in sqlite3, a description has no types, because each value of a column can have another one.
@@ -27,13 +22,8 @@ def TimestampFromTicks(ticks: float) -> datetime.datetime:
     return datetime.datetime.fromtimestamp(ticks)
 
 
-def register_adapter(kind: type[T], adapter: Callable[[T], object], /) -> None:
-    """Lets all connections store `adapter(value)` for each parameter of exactly this type, as sqlite3 does."""
-    adapters[kind] = adapter
-
-
 def adapt(index: int, value: Any) -> str | bytes:
-    """Converts a parameter that is not None, a number, a string, or bytes."""
+    """Converts a parameter that no adapter has turned into None, a number, a string, or bytes."""
     # The NaT of pandas is a datetime that differs from itself, and has no ISO 8601 form.
     if isinstance(value, datetime.date | datetime.time) and value == value:
         return value.isoformat(" ") if isinstance(value, datetime.datetime) else value.isoformat()

@@ -381,6 +381,10 @@ class _Transaction(Generic[T]):
         raw = _unwrap(connection.connection)
         self.timeout = raw._call_limit
         root = connection.get_transaction() or connection.begin()
+        if raw._has_written:
+            raise exc.InvalidRequestError(
+                "a listener has written before the transaction of write() or read(), which would undo that; write in "
+                "the Session's after_begin event instead of begin")
         # A listener may have run BEGIN.
         raw.rollback()
         # Weak, because the traceback of an error refers to this frame.

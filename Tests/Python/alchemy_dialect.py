@@ -150,6 +150,17 @@ class Transactions(WithNode):
         write(engine, lambda session: add(session, "b"))
         self.expect("b")
 
+    def test_write_does_not_undo_what_a_listener_has_written(self):
+        for level, function in itertools.product(["SERIALIZABLE", "READ COMMITTED"], [write, read]):
+            engine = self.create(isolation_level=level)
+            event.listen(engine, "begin", lambda connection: add(connection, "audit"))
+            self.assertRaisesRegex(exc.InvalidRequestError, "after_begin", function, engine, lambda session: None)
+            self.expect()
+        sessions = sessionmaker(self.engine)
+        event.listen(sessions, "after_begin", lambda session, transaction, connection: add(connection, "audit"))
+        write(sessions, lambda session: add(session, "a"))
+        self.expect("a", "audit")
+
 
 class ReadCommitted(WithNode):
     def setUp(self):

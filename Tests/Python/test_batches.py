@@ -57,6 +57,24 @@ class Batches(NodeTest):
         self.assertRaises(dqlite.OperationalError, cursor.fetchone)
         self.assertEqual(self.stored(), [])
 
+    def test_a_batch_belongs_to_its_with_block(self):
+        for options, is_raised in itertools.product([{}, {"isolation_level": None}], [False, True]):
+            self.use_new_database()
+            connection = self.connect_with_table(**options)
+            plain = self.enterContext(contextlib.closing(sqlite3.connect(":memory:", **options)))
+            plain.execute("CREATE TABLE t (x)")
+            with contextlib.suppress(LookupError), connection, plain:
+                connection.executebatch(batch_of((COUNT,)))
+                self.assertFalse(connection.in_transaction)
+                connection.executebatch(batch_of((COUNT,), (INSERT, [1])))
+                plain.execute(INSERT, [1])
+                if is_raised:
+                    raise LookupError
+            expected = [x for (x,) in plain.execute("SELECT x FROM t")]
+            self.assertEqual(self.stored(), expected)
+            connection.executebatch(batch_of((INSERT, [2])))
+            self.assertEqual(self.stored(), [*expected, 2])
+
     def test_bad_statements(self):
         for arguments in ["SELECT 1; SELECT 2"], [""], [INSERT], [INSERT, [object()]], ["SELECT :a", {"b": 1}]:
             self.assertRaises(dqlite.ProgrammingError, dqlite.Batch().add, *arguments)

@@ -2,14 +2,14 @@
 
 import array
 import collections.abc
+import contextlib
 import datetime
 import enum
 import os
 import pickle
 import random
 import sqlite3
-import subprocess
-import sys
+from unittest import mock
 
 import dqlite
 from support import IS_FULL_SIZE, NodeTest
@@ -124,21 +124,49 @@ class LikeSQLite3(NodeTest):
         class Origin(Point):
             pass
 
+        class Conforming:
+            def __conform__(self, protocol):
+                return "conforms" if protocol is sqlite3.PrepareProtocol else None
+
         class NotATime(datetime.datetime):
             __eq__ = lambda *_: False  # noqa: E731
 
         size = enum.IntEnum("Size", "SMALL")
-        for module in dqlite, sqlite3:
-            module.register_adapter(Point, lambda _: "0;0")
-            module.register_adapter(size, lambda value: value.name)
-            module.register_adapter(complex, lambda value: 1 / value.real)
-        NAMES.update(Point=Point, Origin=Origin, Size=size, NotATime=NotATime)
+        sqlite3.register_adapter(Point, lambda _: "0;0")
+        sqlite3.register_adapter(size, lambda value: value.name)
+        dqlite.register_adapter(complex, lambda value: 1 / value.real)
+        NAMES.update(Point=Point, Origin=Origin, Size=size, NotATime=NotATime, Conforming=Conforming)
         self.compare([
             "k.execute('SELECT ?, ?, ?', [Point(), Size.SMALL, 1])", "k.execute('SELECT :p', {'p': Point()})",
             "k.execute('SELECT ?', [Origin()])", "k.execute('SELECT ?', [NotATime(1, 1, 1)])",
             "k.executemany('INSERT INTO tag VALUES (?)', [[Point()], [2 + 0j]])",
+            "k.execute('SELECT ?', [Conforming()])",
         ], check_same_thread=False)
         self.assertRaises(ZeroDivisionError, self.connect().execute, "SELECT ?", [0j])
+
+    def test_adapters_of_sqlite3_replace_the_usual_form(self):
+        now = datetime.datetime(2027, 3, 1, tzinfo=datetime.UTC)
+        rows = [[now.timestamp() + offset, None] for offset in (-60, 60, 120)]
+        seen = []
+        with mock.patch.dict(sqlite3.adapters):
+            sqlite3.register_adapter(datetime.datetime, lambda time: int(time.timestamp()))
+            sqlite3.register_adapter(bytes, bytes.hex)
+            for connection in self.connect(), self.enterContext(contextlib.closing(sqlite3.connect(":memory:"))):
+                connection.execute("CREATE TABLE session (expires, key)")
+                connection.executemany("INSERT INTO session VALUES (?, ?)", rows + [[now, b"a"]] * 5)
+                connection.execute("DELETE FROM session WHERE expires < ?", [now])
+                seen.append(connection.execute("SELECT * FROM session").fetchall())
+                connection.commit()
+            batch = dqlite.Batch()
+            batch.add("SELECT ?, ?", [now, b"a"])
+            self.assertEqual(self.connect().executebatch(batch)[0].fetchone(), seen[1][-1])
+        self.assertEqual(*seen)
+
+    def test_dates_and_times_without_an_adapter_become_iso_text(self):
+        values = [datetime.datetime(2027, 3, 1, 1, 2, 3), datetime.date(2027, 3, 1), datetime.time(1, 2, 3)]
+        with mock.patch.dict(sqlite3.adapters, clear=True):
+            row = self.connect().execute("SELECT ?, ?, ?", values).fetchone()
+        self.assertEqual(row, ("2027-03-01 01:02:03", "2027-03-01", "01:02:03"))
 
     def test_a_loop_that_reads_and_writes(self):
         # The values need more than 64 MiB while they wait.
@@ -204,7 +232,5 @@ class LikeSQLite3(NodeTest):
             self.assertEqual([base.__name__ for base in ours.__mro__ if base.__module__ != "sqlite3"],
                              [base.__name__ for base in plain.__mro__])
             self.assertTrue(issubclass(ours, plain), name)
-        without = "import sys; sys.modules['sqlite3'] = None; import dqlite; raise dqlite.DataError('raised')"
-        self.assertIn(b"DataError: raised", subprocess.run([sys.executable, "-c", without], capture_output=True).stderr)
         error = self.fails(dqlite.OperationalError, "committed", self.connect().executescript, "CREATE TABLE t (x); oh")
         self.assertEqual(pickle.loads(pickle.dumps(error)).outcome, "committed")
