@@ -1,6 +1,5 @@
 """Prepared statements, and their parameters."""
 
-import re
 from collections.abc import Mapping
 from itertools import repeat
 from sqlite3 import PrepareProtocol, adapt
@@ -12,11 +11,6 @@ from ._errors import ProgrammingError
 # As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
 _PROTOCOLS = repeat(PrepareProtocol)
-_BLANKS = r"(?:[ \t\n\f\r\ufeff;]|--[^\n]*|/\*.*?(?:\*/|\Z))*+"
-_NAME = r"""(?:"[^"]*")+|(?:'[^']*')+|(?:`[^`]*`)+|\[[^]]*]|[\w$\x80-\U0010ffff]+"""
-_DROP_TABLE = re.compile(
-    rf"{_BLANKS}DROP{_BLANKS}TABLE{_BLANKS}(?:IF{_BLANKS}EXISTS\b{_BLANKS})?"
-    rf"(?:(?:{_NAME}){_BLANKS}\.{_BLANKS})?({_NAME})", re.DOTALL | re.IGNORECASE)
 
 
 class _Indexable(Protocol):
@@ -35,16 +29,6 @@ def first_word(sql: str) -> str:
 def only_reads(sql: str) -> bool:
     """Returns whether the SQL is one SELECT or VALUES, with or without common tables."""
     return "\0" not in sql and _library.scan(sql)[0]
-
-
-def dropped_table(sql: str) -> str | None:
-    """Returns the name of the table without its quotes and schema, if the statement is DROP TABLE."""
-    if not (match := _DROP_TABLE.match(sql)):
-        return None
-    name = match[1]
-    if name[0] in "\"'`":
-        return name[1:-1].replace(name[0] * 2, name[0])
-    return name[1:-1] if name[0] == "[" else name
 
 
 def scan_one(sql: str) -> bool:

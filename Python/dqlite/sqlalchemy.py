@@ -20,7 +20,7 @@ from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
 
-from ._statement import dropped_table, first_word, only_reads
+from ._statement import first_word, only_reads
 
 __all__ = ["Dialect", "read", "write"]
 
@@ -53,34 +53,6 @@ def _is_autocommit(connection: dqlite.Connection) -> bool:
 
 def _needs_savepoints(connection: Connection) -> bool:
     return not connection.get_execution_options().get(_COMMITS_NOTHING)
-
-
-def _check_drop(connection: dqlite.Connection, sql: str) -> None:
-    """Refuses a DROP TABLE that would delete or change rows of another table.
-
-    Tools such as Alembic drop a table to rebuild it, and assume that foreign keys are off, as they are in sqlite3.
-    """
-    if (table := dropped_table(sql)) is None:
-        return
-    cursor = connection.cursor()
-    cursor.row_factory = None
-    if not cursor.execute("PRAGMA foreign_keys").fetchone()[0]:
-        return
-    if connection.autocommit is False and not connection.in_transaction:
-        # After the queries below, the DROP could no longer wait for the lock.
-        cursor.execute("BEGIN IMMEDIATE")
-    keys = cursor.execute("""
-        SELECT t.name, printf('SELECT 1 FROM main."%w" WHERE %s LIMIT 1', t.name,
-                              group_concat(printf('"%w" IS NOT NULL', k."from"), ' AND '))
-        FROM main.sqlite_schema AS t, pragma_foreign_key_list(t.name, 'main') AS k
-        WHERE t.type = 'table' AND t.name <> ?1 COLLATE NOCASE AND k."table" = ?1 COLLATE NOCASE
-            AND k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
-        GROUP BY t.name, k.id""", [table]).fetchall()
-    for child, query in keys:
-        if cursor.execute(query).fetchone():
-            raise dqlite.IntegrityError(
-                f"dropping the table {table} would delete or change rows of {child} through ON DELETE; to keep them, "
-                "add setup=PRAGMA foreign_keys=OFF to the options of the URL, or else delete them first")
 
 
 def _lock_if_needed(connection: dqlite.Connection, sql: str, context: Any) -> None:
@@ -203,7 +175,6 @@ class Dialect(SQLiteDialect):
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         _lock_if_needed(cursor.connection, statement, context)
-        _check_drop(cursor.connection, statement)
         _call(cursor.connection, cursor.execute, statement, parameters)
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:

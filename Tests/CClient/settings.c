@@ -33,6 +33,16 @@ static void foreign_keys_end_with_their_script(dqlite_client *client) {
     OK(dqlite_client_reset_session(client));
 }
 
+static void foreign_keys_end_with_their_transaction(dqlite_client *client) {
+    OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+    OK(dqlite_client_exec(client, "PRAGMA foreign_keys = OFF"));
+    OK(dqlite_client_exec(client, "INSERT INTO child VALUES (7)"));
+    OK(dqlite_client_commit(client));
+    check_keys(client);
+    cut_connection();
+    CHECK(integer(client, "DELETE FROM child RETURNING x") == 7);
+}
+
 static int read_mark(dqlite_client *client, void *context) {
     (void)context;
     CHECK(integer(client, "SELECT count(*) FROM t") == 1);
@@ -105,6 +115,7 @@ void test_settings(const char *addresses) {
     make_lossy(client);
     OK(dqlite_client_exec(client, "CREATE TABLE t (x PRIMARY KEY); CREATE TABLE child (x REFERENCES t)"));
     RUN(foreign_keys_end_with_their_script, client);
+    RUN(foreign_keys_end_with_their_transaction, client);
     RUN(nothing_runs_without_the_state, client);
     RUN(unknown_outcome_keeps_the_client_usable, client);
     RUN(lost_script_runs_once, client);

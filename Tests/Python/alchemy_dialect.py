@@ -293,7 +293,6 @@ class Drops(WithNode):
     def test_a_drop_changes_no_other_table(self):
         def as_in_a_migration(connection):
             connection.execute(select(Note))
-            connection.exec_driver_sql("PRAGMA foreign_keys = OFF")
             connection.exec_driver_sql('/**/ drop table if exists main . -- x\n[PAR"ENT];')
 
         def without_parameters(connection):
@@ -313,6 +312,14 @@ class Drops(WithNode):
         self.fill("CASCADE")
         Table('Par"ent', MetaData()).drop(self.create(set_pragma))
         self.assertEqual(self.children(), [(1,)])
+
+    def test_foreign_keys_can_be_off_for_one_transaction(self):
+        self.fill("CASCADE")
+        with self.engine.begin() as connection:
+            connection.execute(select(Note))
+            connection.exec_driver_sql("PRAGMA foreign_keys = OFF")
+            Table('Par"ent', MetaData()).drop(connection)
+        self.assertEqual((self.children(), write(self.engine, pragma)), ([(1,)], 1))
 
     def test_a_drop_to_which_no_other_row_refers(self):
         self.fill("CASCADE", key="NULL")

@@ -377,7 +377,7 @@ enum {
 
 // Begins a transaction. All statements belong to it until you call dqlite_client_commit() or dqlite_client_rollback().
 // If it ends earlier, for example because the leader fails, they fail instead of being committed separately. They may
-// use savepoints. COMMIT or ROLLBACK at the end of a call ends it too.
+// use savepoints. COMMIT or ROLLBACK at the end of a call ends it too. PRAGMA foreign_keys = OFF lasts until its end.
 DQLITE_CLIENT_API int dqlite_client_begin(dqlite_client *client, int mode);
 
 // Commits the transaction. The transaction has ended afterward, unless the call is a misuse or cannot receive the

@@ -1,5 +1,8 @@
 """Alembic: migrations that rely on foreign keys being off, as they are in sqlite3. None may delete a book."""
 
+import contextlib
+import subprocess
+
 from alembic import command, op
 from alembic_project import project
 from sqlalchemy import Column, ForeignKey, Integer, MetaData, Table, Text
@@ -48,8 +51,8 @@ def vacuum():
     op.execute("VACUUM")
 
 
-def refill_too_late():
-    """SQLite ignores the PRAGMA, because the UPDATE has begun a transaction."""
+def refill_in_transaction():
+    """The UPDATE begins a transaction before the PRAGMA."""
     op.execute("UPDATE author SET name = upper(name)")
     refill()
 
@@ -82,13 +85,23 @@ def expect_refusal(storage, database, library):
             assert "foreign_keys" in str(error.orig), error
 
 
+def expect_offline_refusal(storage, database, library):
+    if isinstance(storage, Cluster):
+        command.upgrade(library, "r1:head", sql=True)
+        with contextlib.suppress(subprocess.CalledProcessError):
+            storage.pipe(database, library.output_buffer.getvalue())
+        # The script has no transaction, so its first statements remain.
+        storage.pipe(database, "DROP TABLE IF EXISTS _alembic_tmp_author;")
+
+
 def migrate(storage):
     rows = {}
     for run, migrations in [
-        (upgrade, [refill, replace, rebuild_with_script, vacuum]),
+        (upgrade, [refill, refill_in_transaction, replace, rebuild_with_script, vacuum]),
         (upgrade_with_setup, [rebuild_in_batch]),
         (upgrade_offline, [refill, replace, rebuild_in_batch]),
-        (expect_refusal, [rebuild_in_batch, refill_too_late]),
+        (expect_refusal, [rebuild_in_batch]),
+        (expect_offline_refusal, [rebuild_in_batch]),
     ]:
         for migration in migrations:
             database = f"{run.__name__}-{migration.__name__}"

@@ -33,7 +33,7 @@ from storages import WORKERS, Cluster, Files  # noqa: E402
 
 PROGRAMS = ["alembic_upgrades", "apscheduler_jobs", "celery_results", "fastapi_service", "kombu_queue", "optuna_study"]
 # A session that has changed a setting ends with its leader, so these migrations run without restarts.
-MIGRATIONS = "alembic_foreign_keys"
+MIGRATIONS = ["alembic_foreign_keys", "pandas_tables"]
 RESTARTS = 10
 forking = multiprocessing.get_context("fork")
 
@@ -155,7 +155,7 @@ def three_nodes(dqlite):
 
 
 def main():
-    checks = {MIGRATIONS: check_migrations} | dict.fromkeys(PROGRAMS, check_program)
+    checks = dict.fromkeys(MIGRATIONS, check_migrations) | dict.fromkeys(PROGRAMS, check_program)
     dqlite, *names = sys.argv[1:] or sys.exit(__doc__)
     if not set(names) <= checks.keys():
         sys.exit(f"error: choose from these modules: {' '.join(checks)}")
