@@ -103,7 +103,11 @@ attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, 
     if (may_commit) dqlc_check_connection(client);
     dqlc_refresh_members(client);
     int status = ensure_connection(client);
-    if (status == DQLITE_CLIENT_OK && dqlc_uses_session(client)) status = dqlc_open_session(client);
+    if (status == DQLITE_CLIENT_OK && dqlc_uses_session(client)) {
+        status = dqlc_open_session(client);
+        // A setup that has failed in an earlier attempt has replaced the session.
+        request->session_id = client->session;
+    }
     if (status == DQLITE_CLIENT_OK && may_commit && client->link->write_session) status = refresh_index(client);
     if (status != DQLITE_CLIENT_OK) return status;
     struct dqlc_link *link = client->link;

@@ -181,7 +181,6 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct d
         // Unlike one that has had a setting, a new session can use the node's shared connections.
         if (client->renewal.needs_keys && !client->renewal.holds_more) take_new_session(client);
     }
-    request->session_id = client->session;
     request->wants_end = request->wants_session_state = true;
     // The client has begun such a transaction itself, and no statement may follow its end.
     bool is_own = transaction->session && (client->callback.depth > 0 || !is_requested(client));

@@ -1,4 +1,5 @@
 // Tests with servers that send garbage, stop in the middle, stall, or fail at a chosen request.
+#include "../../Sources/CDqliteClient/internal.h"
 #include "mock.h"
 #include "support.h"
 
@@ -325,6 +326,16 @@ static void lost_transaction_rejects_its_statements(void) {
     stop(&at_begin, client);
 }
 
+static void call_uses_the_session_that_was_renewed(void) {
+    struct mock mock = {.kind = DQLITE__REQUEST__BODY_RESUME_SESSION, .times = 1, .failure = failure(5, 1)};
+    dqlite_client *client = start(&mock);
+    OK(dqlite_client_exec(client, WRITE));
+    dqlc_disconnect(client);
+    OK(dqlite_client_exec(client, WRITE));
+    CHECK(mock.requests == 2 && mock.exec_session == client->session && mock.session != client->session);
+    stop(&mock, client);
+}
+
 static void early_responses_end_before_the_commit(void) {
     struct mock mock = {0};
     dqlite_client *client = start(&mock);
@@ -443,6 +454,7 @@ void test_mocks(void) {
     RUN(client_follows_the_leader_address);
     RUN(write_after_idle_failure_is_sent_once);
     RUN(lost_transaction_rejects_its_statements);
+    RUN(call_uses_the_session_that_was_renewed);
     RUN(early_responses_end_before_the_commit);
     RUN(old_node_is_named);
     RUN(long_message_is_cut_between_characters);

@@ -62,6 +62,7 @@ static bool transmit_bytes(struct mock *mock, int socket, uint64_t id) {
 // Returns whether the connection continues.
 static bool handle(struct mock *mock, int socket, const Dqlite__Request *request) {
     if (request->body_case == DQLITE__REQUEST__BODY_LEADER) mock->pings++;
+    if (request->body_case == DQLITE__REQUEST__BODY_EXEC_SQL) mock->exec_session = request->session_id;
     mock->early += request->accepts_early_response;
     bool matches = request->body_case == mock->kind &&
                    (!mock->sql || strncmp(request->exec_sql->sql, mock->sql, strlen(mock->sql)) == 0);
@@ -69,6 +70,7 @@ static bool handle(struct mock *mock, int socket, const Dqlite__Request *request
         respond_normally(mock, socket, request);
         return true;
     }
+    mock->session = request->session_id;
     mock->timeout = (int)request->timeout_ms;
     if (mock->failure.code) {
         Dqlite__Response response = DQLITE__RESPONSE__INIT;

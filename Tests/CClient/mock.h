@@ -30,6 +30,8 @@ struct mock {
     atomic_int requests, pings, closed;
     // The `timeout_ms` of the last mishandled request.
     atomic_int timeout;
+    // The sessions of the last mishandled request, and of the last ExecSQLRequest.
+    atomic_ullong session, exec_session;
     // The number of requests that have accepted an early response.
     atomic_int early;
     int listener;

@@ -1,4 +1,4 @@
-// What lasts from call to call in a client without options. scripts.c compares the results with SQLite.
+// Settings and TEMP objects in a client without options. scripts.c compares the results with SQLite.
 #include "lossy.h"
 
 #define DUMP "PRAGMA foreign_keys=OFF; BEGIN; INSERT INTO child VALUES (7); DELETE FROM child; COMMIT;"
