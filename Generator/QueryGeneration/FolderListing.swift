@@ -6,7 +6,7 @@
     internal import Musl
 #endif
 
-/// The files in a folder that the generator reads, and those that it only names in a warning.
+/// The files in a folder that the generator reads, and those that it only names in a message.
 ///
 /// DqliteQueriesPlugin needs the same list, but a plugin cannot import a module. Its folder has a link to this file,
 /// which therefore must not use other types of this module.
@@ -19,6 +19,9 @@ struct FolderListing {
         var hasStandardPath = false
     }
 
+    /// A file that is not read. It is a migration if it lies in `Migrations`, and has the name of one.
+    typealias Unread = (path: String, reason: String, isMigration: Bool)
+
     struct Failure: Error, CustomStringConvertible { var description: String }
 
     private(set) var migrations: [Entry] = []
@@ -27,7 +30,7 @@ struct FolderListing {
     /// Drizzle's list of the migrations.
     private(set) var journal: Entry?
     /// Files and folders that the user may expect the generator to read.
-    private(set) var unread: [(path: String, reason: String)] = []
+    private(set) var unread: [Unread] = []
     /// The paths of all files that can change the result, and of the other files in `Migrations`.
     private(set) var paths: [String] = []
 
@@ -51,7 +54,10 @@ struct FolderListing {
                     let file = try? Self.names(in: path).first(where: Self.isSQL)
                 else { continue }
                 self.unread.append(
-                    ("\(path)/\(file)", "the SQL files in \(name) are not read; move them to Migrations or Queries"))
+                    (
+                        "\(path)/\(file)", "the SQL files in \(name) are not read; move them to Migrations or Queries",
+                        false
+                    ))
             } else if Self.isSQL(name) {
                 loose.append((lowercased, path))
                 self.paths.append(path)
@@ -92,7 +98,7 @@ struct FolderListing {
             } else if isMigration, subfolders == ["meta"], name == "_journal.json" {
                 self.journal = Entry(path: path)
             } else if lowercased.hasSuffix(".sql.txt") || (isMigration && subfolders.isEmpty && Self.hasNumber(name)) {
-                self.skip(path, "its name does not end with .sql")
+                self.skip(path, "its name does not end with .sql", isMigration: isMigration)
             } else if !isMigration {
                 continue
             }
@@ -100,8 +106,8 @@ struct FolderListing {
         }
     }
 
-    private mutating func skip(_ path: String, _ reason: String) {
-        self.unread.append((path, "this file is not read, because \(reason)"))
+    private mutating func skip(_ path: String, _ reason: String, isMigration: Bool = false) {
+        self.unread.append((path, "this file is not read, because \(reason)", isMigration))
     }
 
     /// Returns `true` for the name of a migration in any language, such as `0002_fill.go` or `V2__Fill.java`.

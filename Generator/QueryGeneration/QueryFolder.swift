@@ -41,13 +41,11 @@ package struct QueryFolder: Sendable {
                 "found no SQL files in \(self.path)/Migrations or \(self.path)/Queries"
                     + (listing.unread.first.map { "; \($0.path): \($0.reason)" } ?? ""))
         }
-        var log = Diagnostics()
-        for (path, reason) in listing.unread { log.warning(SourceFile(path: path, bytes: []), 0, reason) }
         var configuration: SourceFile? = try listing.configuration.map(Self.read)
         configuration?.workingPath = self.workingFolder.map { $0 + "/queries.conf" }
         return QueryGeneration(
             migrations: try listing.migrations.map(Self.read), journal: try listing.journal.map(Self.read),
-            queries: try listing.queries.map(Self.read), configuration: configuration, log: log)
+            queries: try listing.queries.map(Self.read), configuration: configuration, unread: listing.unread)
     }
 
     private func listing() throws(FileError) -> FolderListing {

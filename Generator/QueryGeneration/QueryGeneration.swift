@@ -11,13 +11,14 @@ package struct QueryGeneration: Sendable {
     /// The errors and warnings, in the order in which they were found.
     package var diagnostics: [Diagnostic] { self.log.list }
     package var hasErrors: Bool { self.log.hasErrors }
+    var hasMistakes: Bool { self.log.hasMistakes }
     private var log = Diagnostics()
     /// The migrations in the generated code.
     private(set) var migrations: [MigrationRunner.Migration] = []
     /// What ``ReleaseCheck`` compares besides the migrations.
     private(set) var statements: [QueryFunction] = []
     private(set) var columns: [Schema.Column] = []
-    private(set) var incompleteChildren: [IncompleteChildren] = []
+    var findingKeys: [String] { self.log.keys }
     let configuration: SourceFile?
 
     /// Returns the name of the file that is generated from a query file or from the migrations.
@@ -29,23 +30,32 @@ package struct QueryGeneration: Sendable {
     ///   - configuration: The file `queries.conf`, if there is one.
     package init(migrations: [SourceFile], queries: [SourceFile], configuration: SourceFile? = nil) {
         self.init(
-            migrations: migrations, journal: nil, queries: queries, configuration: configuration, log: Diagnostics())
+            migrations: migrations, journal: nil, queries: queries, configuration: configuration, unread: [])
     }
 
     /// - Parameters:
     ///   - journal: Drizzle's list of the migrations, if there is one.
-    ///   - log: The messages about the folder.
+    ///   - unread: The other files of the folder.
     init(
         migrations: [SourceFile], journal: SourceFile?, queries: [SourceFile], configuration: SourceFile?,
-        log: Diagnostics
+        unread: [FolderListing.Unread]
     ) {
-        self.log = log
         self.configuration = configuration
         for file in queries { file.checkEncoding(&self.log) }
         configuration?.checkEncoding(&self.log)
-        let order = MigrationOrder(migrations, journal: journal, &self.log)
-        guard !self.log.hasErrors else { return }
+        guard !self.log.hasMistakes else { return }
         let settings = Configuration(configuration, &self.log)
+        self.log.acceptedLines = settings.accepted
+        for (path, reason, isMigration) in unread {
+            let file = SourceFile(path: path, bytes: [])
+            if isMigration {
+                self.log.finding(file, 0, reason, key: file.name + " skipped")
+            } else {
+                self.log.warning(file, 0, reason)
+            }
+        }
+        let order = MigrationOrder(migrations, journal: journal, &self.log)
+        guard !self.log.hasMistakes else { return }
         // Without the schema, each statement would fail.
         guard let runner = self.migrate(order.files, settings, computingRows: true) else { return }
         let database = runner.database
@@ -59,7 +69,7 @@ package struct QueryGeneration: Sendable {
             let enums = try schema.apply(settings, database, &self.log)
             schema.checkGeneratedAmounts(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
-            guard !self.log.hasErrors else { return }
+            guard !self.log.hasMistakes else { return }
             self.columns = schema.columns
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings)
             var tables = TableRows(settings, analyzer, &self.log)
@@ -87,12 +97,11 @@ package struct QueryGeneration: Sendable {
         database.define(settings, &log)
         var runner = MigrationRunner(database, computingRows: computingRows)
         runner.losses.accepted = settings.dropped
-        runner.accepted = settings.accepted
         let hasSchema = runner.run(files, &log)
         if computingRows, database.standInCalls > 0 { return self.migrate(files, settings, computingRows: false) }
         self.log = log
         database.computesRows = false
-        return hasSchema && !log.hasErrors ? runner : nil
+        return hasSchema && !log.hasMistakes ? runner : nil
     }
 
     private mutating func generate(
@@ -139,7 +148,7 @@ package struct QueryGeneration: Sendable {
             }
             outputs.append((file, functions))
         }
-        self.incompleteChildren = children.findings(tables: tables.structs, &self.log)
+        children.report(tables: tables.structs, &self.log)
         self.files += outputs.map { file, functions in
             File(
                 name: Self.outputName(file.qualifiedName),

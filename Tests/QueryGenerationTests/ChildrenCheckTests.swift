@@ -38,7 +38,7 @@ import Testing
     ]
 
     @Test(arguments: cases)
-    func missingKeyCausesAWarning(_ type: String, _ result: String, _ missing: [String]) {
+    func missingKeyStopsTheBuild(_ type: String, _ result: String, _ missing: [String]) {
         let sql = """
             -- column: lines \(type)
             SELECT \(result);
@@ -51,7 +51,7 @@ import Testing
             SELECT price, paid_at FROM line
             """
         let messages = SampleSchema.generate(sql, schema: Self.schema).messages
-        let keys = messages.map { $0.firstMatch(of: /warning: .* lacks the key '(\w+)'/).map { String($0.1) } }
+        let keys = messages.map { $0.firstMatch(of: /error: .* lacks the key '(\w+)'/).map { String($0.1) } }
         #expect(keys == missing, "\(messages)")
     }
 }

@@ -97,7 +97,7 @@ import Testing
     @Test(arguments: [
         "amount > :x", "fee BETWEEN :x AND :y", "amount > 0 AND 0 >= fee", "amount > n", "d > 100", "cents > 100",
         "fee = 100 OR fee > :x", "amount <> 100", "amount = fee", "CAST(amount AS NUMERIC) > 100", "amount + 0 > 100",
-        "(fee, n) > (:fee, :n)", "s < r", "s * 1000 < ms",
+        "s < r", "s * 1000 < ms",
     ])
     func formsThatCompareAreAccepted(_ condition: String) {
         #expect(self.messages("SELECT n FROM m WHERE " + condition, Self.forms) == [])

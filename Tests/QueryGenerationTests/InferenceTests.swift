@@ -119,7 +119,7 @@ import Testing
             settings: "column: o.price Decimal",
             schema: "CREATE TABLE o (id INTEGER PRIMARY KEY, price TEXT NOT NULL, owner UUID NOT NULL, data TEXT)"
         ).messages
-        #expect(messages.map { $0.contains(type.hasSuffix("json") ? "warning:" : "error:") } == [true])
+        #expect(messages.map { $0.contains("error:") && $0.hasSuffix("comparison\"") } == [true])
     }
 
     @Test func viewTypesItsParametersButCountsNoRows() {
@@ -128,11 +128,15 @@ import Testing
             CREATE VIEW v AS SELECT id, name FROM t;
             CREATE TRIGGER g INSTEAD OF UPDATE ON v BEGIN UPDATE t SET name = new.name WHERE id = old.id; END;
             """
-        let text = "-- name: rename :execrows\n-- scan: ok\nUPDATE v SET name = :name WHERE id = :id;"
-        let result = QueryGeneration(
-            migrations: [SourceFile(path: "1_a.sql", text: schema)], queries: [SourceFile(path: "q.sql", text: text)])
-        let code = result.files.map(\.text).joined()
-        #expect(result.diagnostics.map { $0.description.contains("warning: SQLite counts no changed rows") } == [true])
+        func generate(_ command: String) -> QueryGeneration {
+            let text = "-- name: rename \(command)\n-- scan: ok\nUPDATE v SET name = :name WHERE id = :id;"
+            return QueryGeneration(
+                migrations: [SourceFile(path: "1_a.sql", text: schema)],
+                queries: [SourceFile(path: "q.sql", text: text)])
+        }
+        let result = generate(":execrows")
+        let code = generate(":exec").files.map(\.text).joined()
+        #expect(result.diagnostics.map { $0.description.contains("error: SQLite counts no changed rows") } == [true])
         #expect(code.contains("name: String, id: Int") && !code.contains("requiringChanges"))
     }
 
@@ -145,7 +149,7 @@ import Testing
         let page = "SELECT id FROM t WHERE a > :d ORDER BY a"
         #expect(generate(page).messages == [] && generate(page).code.contains(page))
         let messages = generate("UPDATE t SET a = a - :d RETURNING id").messages
-        #expect(messages.map { $0.contains("warning: SQLite computes t.a") } == [true])
+        #expect(messages.map { $0.contains("error: SQLite computes t.a") } == [true])
     }
 
     @Test func planIsThatOfTheSentSQL() {

@@ -39,24 +39,17 @@ import Testing
         ("CREATE TABLE a (at TEXT NOT NULL DEFAULT (datetime('now')), other DEFAULT (NULL))", nil),
         ("CREATE TABLE a (at TEXT NOT NULL DEFAULT (datetime('now', 'future'))); DROP TABLE a", nil),
     ])
-    func defaultThatNeedsANewerSQLiteIsNamed(_ schema: String, _ warning: String?) {
-        let warnings = SampleSchema.generate("SELECT 1", schema: schema).messages.filter { $0.contains("warning") }
+    func defaultThatNeedsANewerSQLiteIsNamed(_ schema: String, _ text: String?) {
+        let findings = SampleSchema.generate("SELECT 1", schema: schema).messages.filter {
+            $0.contains("accept: 1_schema default")
+        }
         #expect(
-            warnings.map { $0.hasPrefix("1_schema.sql:1:") && $0.contains(warning ?? "") }
-                == (warning == nil ? [] : [true]))
+            findings.map { $0.hasPrefix("1_schema.sql:1:") && $0.contains(text ?? "") } == (text == nil ? [] : [true]))
     }
 
-    @Test(arguments: [
-        ("INSERT INTO t (id, r) VALUES (?, ?) RETURNING r", "t.id is in the primary key but accepts NULL"),
-        ("UPDATE t SET id = :new RETURNING r", "t.id is in the primary key but accepts NULL"),
-        ("-- param: id String!\nINSERT INTO t (id, r) VALUES (?, ?) RETURNING r", nil),
-        ("INSERT INTO author (id, name) VALUES (?, ?) RETURNING id", nil),
-        ("SELECT r FROM t WHERE id = :id", nil),
-        ("SELECT label FROM box", "box.label is not indexed and can contain any type"),
-    ])
-    func surprisingColumnCausesAWarning(_ sql: String, _ warning: String?) {
-        let messages = SampleSchema.generate(sql).messages
-        #expect(messages.map { $0.contains("warning: " + (warning ?? "")) } == (warning == nil ? [] : [true]))
+    @Test func columnOfAnyTypeIsNamed() {
+        let messages = SampleSchema.generate("SELECT label FROM box").messages
+        #expect(messages.map { $0.contains("error: box.label is not indexed and can contain any type") } == [true])
     }
 
     @Test(arguments: [("\u{a0}", "U+00A0 (no-break space)"), ("\u{200b}", "U+200B"), ("\u{3000}", "U+3000")])

@@ -166,17 +166,17 @@ import Testing
             "1_a.sql:1: error: Expression tree is too large"
         ),
         (["V1__a.sql": "\nSELECT ${a};"], "V1__a.sql:2: error: placeholders are not supported"),
-        (["V1__a.sql": "SELECT '${a}';"], "V1__a.sql:1: warning: placeholders are not supported"),
-        (["1_a.sql": "-- +goose ENVSUB ON\nSELECT '${a}';"], "1_a.sql:2: warning: placeholders are not supported"),
+        (["V1__a.sql": "SELECT '${a}';"], "V1__a.sql:1: error: placeholders are not supported"),
+        (["1_a.sql": "-- +goose ENVSUB ON\nSELECT '${a}';"], "1_a.sql:2: error: placeholders are not supported"),
         (["V1__a.sql": "", "V1.0__b.sql": ""], "V1__a.sql:1: error: V1.0__b has the same number"),
         (["1_a.sql": "", "1_a/up.sql": ""], "error: "),
         (
             ["V1__a.sql": "", "B1__b.sql": ""],
             "V1__a.sql:1: warning: this file does not run, because B1__b replaces it"
         ),
-        (["V1__a.sql": "", "afterMigrate.sql": ""], "afterMigrate.sql:1: warning: this file does not run"),
-        (["1_a.sql": "", "old/2_b.sql": ""], "2_b.sql:1: warning: this file does not run"),
-        (["1_a.sql": "", "2_b.go": ""], "2_b.go:1: warning: this file is not read"),
+        (["V1__a.sql": "", "afterMigrate.sql": ""], "afterMigrate.sql:1: error: this file does not run"),
+        (["1_a.sql": "", "old/2_b.sql": ""], "2_b.sql:1: error: this file does not run"),
+        (["1_a.sql": "", "2_b.go": ""], "2_b.go:1: error: this file is not read"),
         (["1_a.sql": "", "/Queries/a.sql.txt": ""], "a.sql.txt:1: warning: this file is not read"),
         (["1_a.sql": "", "/schema.sql": ""], "schema.sql:1: warning: this file is not read"),
         (["1_a.sql": "", "/Query/a.sql": ""], "a.sql:1: warning: the SQL files in Query are not read"),
@@ -188,7 +188,7 @@ import Testing
         (["1_a.sql": "", "meta/_journal.json": "<<<<<<<"], "_journal.json:1: error: cannot read the list"),
         (
             ["1_a.sql": "", "1_b.sql": "", "meta/_journal.json": #"{"entries": [{"tag": "1_b"}]}"#],
-            "1_a.sql:1: warning: this file does not run, because meta/_journal.json does not list it"
+            "1_a.sql:1: error: this file does not run, because meta/_journal.json does not list it"
         ),
     ])
     func messageNamesTheFile(files: [String: String], message: String) throws {

@@ -35,7 +35,7 @@ final class MigrationProject: Sendable {
     /// Returns the value that the generated code creates, without its schema.
     func migrations() throws -> DqliteMigrations {
         let result = try self.generate()
-        try #require(!result.hasErrors, "\(result.diagnostics)")
+        try #require(!result.hasMistakes, "\(result.diagnostics)")
         return DqliteMigrations(
             result.migrations.map {
                 let schedule: DqliteMigration.Schedule =

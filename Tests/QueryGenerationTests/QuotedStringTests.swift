@@ -32,24 +32,24 @@ import Testing
         return try MigrationProject(Dictionary(uniqueKeysWithValues: files + [("/queries.conf", settings)]))
     }
 
-    @Test func rebuildWarnsAndKeepsItsMeaning() async throws {
+    @Test func rebuildIsReportedAndKeepsItsMeaning() async throws {
         let project = try self.project([Self.rebuild])
-        let warning = "0001_a.sql:3: warning: no such column: token; SQLite reads it as the string 'token';"
-        #expect(try project.messages().map { $0.hasPrefix(warning) } == [true])
+        let error = "0001_a.sql:3: error: no such column: token; SQLite reads it as the string 'token';"
+        #expect(try project.messages().map { $0.hasPrefix(error) } == [true])
         let migration = try #require(project.generate().migrations.last)
         #expect(migration.sql == Self.rebuild && migration.checksum == nil)
         try await project.expectSameResult(asPlain: Self.schema + Self.rebuild)
     }
 
-    @Test func acceptedMigrationCausesNoWarning() throws {
+    @Test func acceptedMigrationBuilds() throws {
         #expect(try self.project([Self.rebuild], settings: "accept: 0001_a quoted").messages() == [])
         #expect(try self.project([Self.rebuild], settings: "accept: 0000_a quoted").messages().count == 1)
     }
 
     @Test(arguments: cases)
-    func eachUnknownNameCausesOneWarning(_ migrations: [String], _ names: [String]) throws {
+    func eachUnknownNameCausesOneError(_ migrations: [String], _ names: [String]) throws {
         let messages = try self.project(migrations).messages()
-        #expect(messages.map { $0.firstMatch(of: /warning: no such column: (\w+);/).map { String($0.1) } } == names)
+        #expect(messages.map { $0.firstMatch(of: /error: no such column: (\w+);/).map { String($0.1) } } == names)
     }
 
     @Test(arguments: ["place", "PLACE"]) func errorDoesNotSuggestTheNameItself(name: String) throws {

@@ -167,13 +167,13 @@ import Testing
                 }
             }
             var (migration, new) = ("", QueryGeneration?.none)
-            while new?.hasErrors != false {
+            while new?.hasMistakes != false {
                 migration = trial.migration()
                 if (try? Database().replay(schema + migration)) != nil { new = self.release([schema, migration], []) }
             }
             let deployed = self.release([schema], statements)
             let outcomes = try (0..<4).compactMap { _ in try self.harmed(statements, schema, migration, &trial) }
-            guard let new, !deployed.hasErrors, !outcomes.isEmpty else { continue }
+            guard let new, !deployed.hasMistakes, !outcomes.isEmpty else { continue }
             let check = ReleaseCheck(new, against: deployed)
             let messages = check.log.list.map(\.description)
             digest += check.keys.map { "\(seed) \($0)" }

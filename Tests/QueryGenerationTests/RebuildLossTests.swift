@@ -32,7 +32,7 @@ import Testing
     ]
 
     @Test(arguments: cases)
-    func lostTriggerOrUniqueIndexCausesAWarning(_ migrations: [String], _ lost: [String]) {
+    func lostTriggerOrUniqueIndexStopsTheBuild(_ migrations: [String], _ lost: [String]) {
         func messages(_ settings: String) -> [String] {
             QueryGeneration(
                 migrations: ([Self.schema] + migrations).enumerated().map {
@@ -42,7 +42,9 @@ import Testing
             ).diagnostics.map(\.description)
         }
         let (found, lines): ([String], [String]) = (messages(""), lost.map { "dropped: " + $0 })
-        #expect(found.elementsEqual(lines) { $0.hasPrefix("2_a.sql") && $0.contains($1) }, "\(found)")
+        #expect(
+            found.elementsEqual(lines) { $0.hasPrefix("2_a.sql") && $0.contains("error:") && $0.contains($1) },
+            "\(found)")
         #expect(messages(lines.joined(separator: "\n")) == [])
     }
 }

@@ -209,7 +209,7 @@ import Testing
             migrations: ([Self.schema] + migrations).enumerated().map { SourceFile(path: "\($0 + 1)_m.sql", text: $1) },
             queries: [SampleSchema.file(sql)],
             configuration: SourceFile(path: "queries.conf", text: lines))
-        try #require(!result.hasErrors, "\(result.diagnostics)")
+        try #require(!result.hasMistakes, "\(result.diagnostics)")
         return result
     }
 
@@ -488,27 +488,6 @@ import Testing
             SELECT * FROM customer c WHERE fax > '' AND NOT EXISTS (SELECT 1 FROM member WHERE customer_id = c.id)
             """
         #expect(try self.keys("", migration, "SELECT name FROM lonely") == ["3_m view lonely"])
-    }
-
-    @Test func quotedStringFailsOnlyANewMigration() throws {
-        let migration = #"UPDATE customer SET fax = "token""#
-        let (old, new) = try (self.release([], Self.select), self.release([migration], Self.select))
-        #expect(ReleaseCheck(new, against: old).keys == ["2_m quoted"])
-        #expect(ReleaseCheck(new, against: new).keys == [])
-        let accepted = try self.release([migration], Self.select, "accept: 2_m quoted")
-        for deployed in [old, new] { #expect(ReleaseCheck(accepted, against: deployed).log.list == []) }
-    }
-
-    @Test func childrenThatLackANewColumnAreAFinding() throws {
-        let sql = """
-            -- column: members DqliteChildren<MemberRecord>
-            SELECT json_group_array(json_object('customer_id', customer_id, 'city', city)) AS members FROM member;
-            -- name: all :many
-            SELECT * FROM member
-            """
-        let (old, new) = try (self.release([], sql), self.release(["ALTER TABLE member ADD note TEXT"], sql))
-        #expect(ReleaseCheck(new, against: old).keys == ["queries.conf children run.note"])
-        #expect(ReleaseCheck(new, against: new).keys == [])
     }
 
     @Test func settingsAloneCanHarm() throws {

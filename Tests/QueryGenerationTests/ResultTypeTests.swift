@@ -34,8 +34,10 @@ import Testing
         #expect(messages == "" && code.contains("DqliteForm.UUIDBlob>(keep)"))
     }
 
-    @Test func enumWarnsAboutOtherValues() {
-        #expect(self.generate("SELECT id FROM t;", settings: "enum: t.open State").messages.contains("other values"))
+    @Test func enumWithOtherValuesStopsTheBuild() {
+        #expect(
+            self.generate("SELECT id FROM t;", settings: "enum: t.open State").messages.contains("error: the CHECK"))
+        #expect(self.generate("SELECT id FROM t;", settings: "enum: t.open State\naccept: t.open enum").messages == "")
         #expect(self.generate("SELECT id FROM t;", settings: "enum: t.closed State").messages == "")
     }
 

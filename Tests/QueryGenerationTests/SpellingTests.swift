@@ -89,8 +89,7 @@ struct SpellingTests {
                     if found == expected { right += 1 } else if found != nil { isEverWrong = true }
 
                     let type = isArray ? "[\(operand.type)] json" : operand.type
-                    let (function, messages) = try items.function(sql, "-- param: p \(type)")
-                    guard let function, messages.isEmpty else { continue }
+                    guard let function = try items.function(sql, "-- param: p \(type)") else { continue }
                     // A row value is documented to compare as ORDER BY does.
                     if operand.sql == "price", spelling.contains(", 1)") { continue }
                     #expect(try await items.ids(function.query([value])) == expected, "generated: \(sql)")
@@ -129,7 +128,7 @@ struct SpellingTests {
                         }
                         return ids.sorted()
                     }
-                    if let function = try items.function(page, "-- param: p \(type)").function {
+                    if let function = try items.function(page, "-- param: p \(type)") {
                         let ids = try await visit { function.query([$0.value(type), Items.Value($0.id)]) }
                         #expect(ids == items.rows.map(\.id), "generated: \(page)")
                         accepted += 1
@@ -248,12 +247,14 @@ private struct Items {
         }
     }
 
-    /// The function is `nil` if the generator refuses the statement.
-    func function(_ sql: String, _ annotation: String) throws -> (function: QueryFunction?, messages: [String]) {
-        var (parser, diagnostics) = (QueryFileParser(SampleSchema.file("\(annotation)\n\(sql)")), Diagnostics())
+    /// Returns `nil` if the generator refuses a comparison. The order of text is accepted, because pages can use it.
+    func function(_ sql: String, _ annotation: String) throws -> QueryFunction? {
+        var (parser, diagnostics) = (
+            QueryFileParser(SampleSchema.file("-- accept: decimal\n\(annotation)\n\(sql)")), Diagnostics()
+        )
         let query = try #require(parser.parse(&diagnostics).first)
         let function = try? self.analyzer.function(for: query, &diagnostics)
-        return (function, diagnostics.list.map(\.description).filter { $0.contains("match no row") })
+        return diagnostics.list.contains { $0.message.contains("accept: comparison") } ? nil : function
     }
 }
 

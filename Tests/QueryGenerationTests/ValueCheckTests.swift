@@ -86,11 +86,10 @@ import Testing
     ]
 
     @Test(arguments: mistakes)
-    func mistakeCausesOneWarningThatALineAccepts(_ kind: String, _ sql: String) {
+    func mistakeCausesOneErrorThatALineAccepts(_ kind: String, _ sql: String) {
         let messages: [String] = self.generate(sql).messages
-        let severity = kind == "null" ? "error:" : "warning:"
         #expect(
-            messages.map { $0.contains(severity) && $0.hasSuffix("\"-- accept: \(kind)\"") } == [true], "\(messages)")
+            messages.map { $0.contains("error:") && $0.hasSuffix("\"-- accept: \(kind)\"") } == [true], "\(messages)")
         let accepted = self.generate("-- accept: \(kind)\n" + sql)
         #expect(accepted.messages == [] && accepted.code.contains("func run("))
     }
@@ -137,7 +136,7 @@ import Testing
     }
 
     @Test(arguments: [("DECIMAL(10, 2)", 1), ("numeric", 1), ("DECIMAL(10,0)", 0), ("NUMERIC(12)", 0), ("BIGINT", 0)])
-    func centsInAColumnWithDecimalsCauseAWarning(_ type: String, _ count: Int) {
+    func centsInAColumnWithDecimalsStopTheBuild(_ type: String, _ count: Int) {
         let messages: [String] = SampleSchema.generate(
             "SELECT a FROM t", settings: "column: t.a DqliteMoney", schema: "CREATE TABLE t (a \(type))"
         ).messages
@@ -155,7 +154,7 @@ import Testing
     }
 
     /// SQLite itself shows whether a comparison tells five minutes ago from five minutes ahead.
-    @Test func warningAppearsExactlyIfSQLiteComparesWrongly() {
+    @Test func findingAppearsExactlyIfSQLiteComparesWrongly() {
         let times: [(column: String, sql: String)] = [
             ("plain", "datetime(@)"), ("iso", "strftime('%Y-%m-%dT%H:%M:%SZ', @)"), ("s", "unixepoch(@)"),
             ("ms", "unixepoch(@) * 1000"),

@@ -58,6 +58,8 @@ final class DataFlow {
     /// The values with which the statement looks up a rowid. They are not in ``comparisons``.
     var rowIDKeys: Set<Source> = []
     var results: [Value] = []
+    /// The keys of each sorter and temporary index, with the names of their collations.
+    var keys: [(collation: String, value: Value)] = []
 
     init(_ program: [Instruction]) { self.program = program }
 

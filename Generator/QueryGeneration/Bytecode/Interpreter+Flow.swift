@@ -13,6 +13,16 @@ extension Interpreter {
                 sides: operands.map(\.value), isEquality: self.isEquality(at: place >> 8, field: place & 0xff),
                 boundedSide: self.boundedSide(at: place >> 8, field: place & 0xff))
         }
+        for open in self.program where open.opcode == .openEphemeral {
+            guard case .relation(let relation) = self.contents[open.p1], relation > 0 else { continue }
+            // P4 has the number of keys, and then their directions and collations, as in `k(2,B,-NOCASE)`.
+            for (key, field) in zip(
+                open.p4.dropLast().split(separator: ",").dropFirst(), self.relations[relation].fields)
+            {
+                let collation = String(key.trimmingPrefix("-").trimmingPrefix("N."))
+                flow.keys.append((collation, Value(classes: field.classes, sources: field.sources)))
+            }
+        }
         return flow
     }
 

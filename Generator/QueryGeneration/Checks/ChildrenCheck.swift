@@ -62,9 +62,8 @@ struct ChildrenCheck {
         }
     }
 
-    /// Warns about each missing key, because a program that never gets such a child works.
-    func findings(tables: [Struct], _ diagnostics: inout Diagnostics) -> [IncompleteChildren] {
-        var findings: [IncompleteChildren] = []
+    /// Reports each missing key.
+    func report(tables: [Struct], _ diagnostics: inout Diagnostics) {
         for object in self.objects {
             let (query, type): (Query, String) = (object.query, object.result.type.name)
             let named: Struct? = (tables + self.rows).first { type == "DqliteChildren<\($0.name)>" }
@@ -74,15 +73,11 @@ struct ChildrenCheck {
                 let problem: String =
                     "\(condition)\(query.name) fails for each child, because the json_object of \(object.result.name) "
                     + "lacks the key \(Schema.quoted(column.sqlName)) of \(child.name)"
-                findings.append(
-                    IncompleteChildren(
-                        statement: query.name, column: column.sqlName, problem: problem, file: query.sql.file))
-                diagnostics.warning(
-                    query.sql.file, query.sql.offset(query.sql.firstName("json_object") ?? 0),
-                    problem + "; add the key" + (named == nil ? ", or else \"-- accept: children\"" : ""))
+                diagnostics.finding(
+                    .children, in: query, query.sql.offset(query.sql.firstName("json_object") ?? 0),
+                    problem + "; add the key")
             }
         }
-        return findings
     }
 
     /// Returns the struct that a type probably contains if it may be an alias, which only Swift can resolve.

@@ -14,7 +14,7 @@ extension Schema {
             let inputs: [Int] = flow.inputs(of: flow.stores[index]?.sortedSources ?? []).compactMap(\.column)
             guard let cents = inputs.map({ self.columns[$0] }).first(where: \.type.isCents) else { continue }
             let line: String = "column: \(column.table).\(column.name)"
-            diagnostics.warning(
+            diagnostics.finding(
                 file, settings.columns.first { $0.table.lowercased() == column.table.lowercased() }?.offset ?? 0,
                 "\(cents.table).\(cents.name) contains cents, and the unit of \(column.name) is not known; add "
                     + "\"\(line) \(SwiftType.money.name)\" for an amount, or "

@@ -60,7 +60,7 @@ struct TracedStatement {
         }
     }
 
-    /// The values that the statement gives to columns. ``ColumnWarnings`` checks the defaults of the other ones.
+    /// The values that the statement gives to columns. ``ColumnChecks`` checks the defaults of the other ones.
     var stores: [(column: Int, value: Value)] {
         let sql: SQLText = self.expanded
         let end: Int = sql.first(from: 0, depth: 0) { sql.isWord($0, "RETURNING") } ?? sql.count

@@ -1,27 +1,23 @@
 /// Finds values that do not fit the columns in which a statement stores them, or with which it compares them.
 struct ValueChecks {
-    /// A kind of finding. The raw value is its name in `-- accept:`.
-    enum Kind: String, CaseIterable { case form, fraction, null, `enum`, order, children }
 
     let statement: TracedStatement
     /// A database for evaluating expressions.
     let scratch: Database
     private var flow: DataFlow { self.statement.flow }
 
-    func findings(of kind: Kind) -> [Mistake] {
-        let findings: [Mistake] =
-            switch kind {
-            case .form: TimeChecks(self.statement, self.scratch).findings + self.copiedForms
-            case .fraction: self.storedFractions + self.comparedFractions + self.returnedFractions + self.amountsInJSON
-            case .null: self.nulls
-            case .enum: self.unknownCases
-            case .order: self.constantOrders
-            // ``ChildrenCheck`` needs the structs of all statements.
-            case .children: []
-            }
+    /// - Parameter checksForms: Whether to compare the stored forms of values.
+    func report(checksForms: Bool, _ diagnostics: inout Diagnostics) {
+        let kinds: [(StatementFinding, [Mistake])] = [
+            (.form, checksForms ? TimeChecks(self.statement, self.scratch).findings + self.copiedForms : []),
+            (.fraction, self.storedFractions + self.comparedFractions + self.returnedFractions + self.amountsInJSON),
+            (.null, self.nulls), (.enum, self.unknownCases), (.order, self.constantOrders),
+        ]
         var seen: Set<String> = []
-        return findings.filter { seen.insert($0.message).inserted }.map {
-            Mistake($0.offset, $0.message + "; if this is intended, add \"-- accept: \(kind.rawValue)\"")
+        for (kind, findings) in kinds {
+            for finding in findings where seen.insert(finding.message).inserted {
+                diagnostics.finding(kind, in: self.statement.query, finding.offset, finding.message)
+            }
         }
     }
 

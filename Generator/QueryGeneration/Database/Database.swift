@@ -93,6 +93,25 @@ final class Database {
         return name.map { String(cString: $0) } ?? ""
     }
 
+    /// Returns whether the key of a table has AUTOINCREMENT, or `nil` if there is no such table.
+    func hasAutoincrement(_ table: String) -> Bool? {
+        func metadata(of column: String?, _ flag: inout Int32) -> Int32 {
+            sqlite3_table_column_metadata(self.connection, "main", table, column, nil, nil, nil, nil, &flag)
+        }
+        var flag: Int32 = 0
+        guard metadata(of: nil, &flag) == SQLITE_OK else { return nil }
+        // A table can have a column named `rowid`, so ask for the key by its own name.
+        try? self.rows("SELECT name FROM pragma_table_info(\(Schema.quoted(table))) WHERE pk = 1") {
+            _ = metadata(of: $0.text(0), &flag)
+        }
+        return flag != 0
+    }
+
+    /// Declares a collation, so that the bytecode contains its name. Statements must not use it.
+    func declareCollation(_ name: String) {
+        sqlite3_create_collation(self.connection, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
+    }
+
     /// Replaces the content with that of another database.
     func copy(_ source: Database) throws(SQLError) {
         let backup = sqlite3_backup_init(self.connection, "main", source.connection, "main")

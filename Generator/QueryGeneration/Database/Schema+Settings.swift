@@ -30,10 +30,11 @@ extension Schema {
                 let new = try ColumnEnum(setting, database)
                 if !new.allowsOtherValues { self.columns[index].enumValues = new.list }
                 if new.allowsOtherValues {
-                    diagnostics.warning(
+                    diagnostics.finding(
                         file, setting.offset,
                         "the CHECK of \(setting.table).\(setting.column) allows other values than its list, and "
-                            + "reading them as \(new.name) fails; remove this line, or the OR")
+                            + "reading them as \(new.name) fails; remove this line, or the OR",
+                        key: "\(setting.table).\(setting.column) enum")
                 }
                 guard let known = enums.first(where: { $0.name == new.name }) else {
                     enums.append(new)

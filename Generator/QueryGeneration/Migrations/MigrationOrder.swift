@@ -16,7 +16,7 @@ struct MigrationOrder {
             case .schema: first.append(file)
             case .repeatable: repeatable.append(file)
             case .baseline:
-                if let baseline { Self.skip(baseline, "\(file.name) replaces it", &log) }
+                if let baseline { Self.ignore(baseline, "\(file.name) replaces it", &log) }
                 baseline = file
             // Of all tools, only sql-migrate runs files without a number.
             case .unnumbered where MigrationScript.isForSQLMigrate(file.source): unnumbered.append(file)
@@ -26,7 +26,7 @@ struct MigrationOrder {
                 if isPlain { Self.skip(file, reason, &log) } else { log.error(file.source, 0, reason) }
             case .down where upVersions.contains(file.version): break
             case .down:
-                Self.skip(file, "it undoes a migration, and no migration has its number", &log)
+                Self.ignore(file, "it undoes a migration, and no migration has its number", &log)
                 // A database may have recorded this file, so it stays in the list, without its statements.
                 if isPlain, file.source.hasStandardPath { self.files.append(file) }
             case .other(let reason): Self.skip(file, reason, &log)
@@ -37,7 +37,7 @@ struct MigrationOrder {
         self.files = first + self.files + unnumbered + repeatable
         self.checkNames(&log)
         self.allowLateMigrations()
-        if self.files.isEmpty, let file = all.first, !log.hasErrors {
+        if self.files.isEmpty, let file = all.first, !log.hasMistakes {
             log.error(file.source, 0, "none of the SQL files in Migrations is a migration")
         }
     }
@@ -50,13 +50,19 @@ struct MigrationOrder {
             && files.allSatisfy { !$0.isFlyway && !$0.number.isEmpty && $0.number.count == files[0].number.count }
     }
 
+    /// Reports a file without whose statements a database can lack tables or rows.
     private static func skip(_ file: MigrationFile, _ reason: String, _ log: inout Diagnostics) {
+        log.finding(file.source, 0, "this file does not run, because \(reason)", key: file.name + " skipped")
+    }
+
+    /// Warns about a file that no database needs.
+    private static func ignore(_ file: MigrationFile, _ reason: String, _ log: inout Diagnostics) {
         log.warning(file.source, 0, "this file does not run, because \(reason)")
     }
 
     private mutating func start(with baseline: MigrationFile, _ log: inout Diagnostics) {
         let replaced = self.files.prefix { $0.version == baseline.version || $0.precedes(baseline) }
-        for file in replaced { Self.skip(file, "\(baseline.name) replaces it", &log) }
+        for file in replaced { Self.ignore(file, "\(baseline.name) replaces it", &log) }
         self.files.replaceSubrange(replaced.indices, with: [baseline])
     }
 
@@ -97,9 +103,10 @@ struct MigrationOrder {
         let missing = tags.first { indexes[$0] == nil }.map { "the journal lists \($0), but \($0).sql does not exist" }
         if isPlain {
             guard missing != nil || order != Array(self.files.indices) else { return }
-            return log.warning(
+            return log.finding(
                 journal, 0,
-                missing ?? "all migrations run in the order of their numbers, which differs from this journal")
+                missing ?? "all migrations run in the order of their numbers, which differs from this journal",
+                key: "_journal differs")
         }
         if let missing { return log.error(journal, 0, missing) }
         for index in Set(self.files.indices).subtracting(order).sorted() {

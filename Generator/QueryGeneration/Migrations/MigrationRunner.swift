@@ -4,13 +4,13 @@ struct MigrationRunner {
     private(set) var migrations: [Migration] = []
     /// Views and foreign keys that refer to something that does not exist, with the migration that caused this. A later
     /// migration can still repair them.
-    private var unresolved: [String: (file: SourceFile, mistake: Mistake)] = [:]
+    private var unresolved: [String: (migration: String, file: SourceFile, mistake: Mistake)] = [:]
     private var columnDefaults = ColumnDefaults()
     var limits = MigrationLimits()
     var losses = RebuildLosses()
     private var strings = QuotedStrings()
-    /// The lines `accept:`.
-    var accepted: [SourceFile.Word] = []
+    /// The name of the migration that is running.
+    private var name = ""
 
     /// A migration, as the generated program contains it.
     struct Migration {
@@ -20,8 +20,6 @@ struct MigrationRunner {
         var schedule: MigrationFile.Schedule
         var sql: String
         var source: SourceFile
-        /// The names in double quotes that SQLite reads as strings.
-        var quotedStrings: [Mistake] = []
     }
 
     /// The limits of a node for the size of a statement, and for the depth of an expression in a definition.
@@ -47,12 +45,13 @@ struct MigrationRunner {
             do throws(Mistake) { try self.apply(file, &diagnostics) } catch {
                 diagnostics.error(file.source, error.offset, error.message)
             }
-            if diagnostics.hasErrors { return false }
+            if diagnostics.hasMistakes { return false }
         }
         self.losses.report(&diagnostics)
         // SQLite accepts these mistakes, so applied migrations can have them. Statements fail if they depend on one.
         for (key, problem) in self.unresolved.sorted(by: { $0.key < $1.key }) {
-            diagnostics.warning(problem.file, problem.mistake.offset, problem.mistake.message)
+            diagnostics.finding(
+                problem.file, problem.mistake.offset, problem.mistake.message, key: problem.migration + " broken")
             // The columns of such a view are unknown.
             if key.hasPrefix("view ") { try? self.database.run("DROP VIEW \(Schema.quoted(String(key.dropFirst(5))))") }
         }
@@ -60,8 +59,9 @@ struct MigrationRunner {
     }
 
     private mutating func apply(_ file: MigrationFile, _ diagnostics: inout Diagnostics) throws(Mistake) {
+        self.name = file.name
         var script = try MigrationScript(file, &diagnostics)
-        guard !diagnostics.hasErrors else { return }
+        guard !diagnostics.hasMistakes else { return }
         let sql = script.sql
         try self.located(sql, at: 0) { () throws(SQLError) in
             try self.losses.begin(sql, self.database)
@@ -90,13 +90,16 @@ struct MigrationRunner {
             try self.findUnresolved(sql, mismatches: mismatches)
         }
         self.losses.end(sql, parts: script.parts, self.database)
-        let strings: [Mistake] = self.strings.end(sql, self.database)
-        QuotedStrings.report(strings, of: file, accepted: self.accepted, &diagnostics)
+        for string in self.strings.end(sql, self.database) {
+            diagnostics.finding(
+                sql.file, string.offset, string.message + "; correct the name, or use single quotes",
+                key: file.name + " quoted")
+        }
         let text = script.text
         self.migrations.append(
             Migration(
                 name: file.name, checksum: script.checksum == MigrationScript.checksum(text) ? nil : script.checksum,
-                schedule: file.schedule, sql: text, source: file.source, quotedStrings: strings))
+                schedule: file.schedule, sql: text, source: file.source))
     }
 
     /// Runs the first statement in `text`, which has the given tokens. Returns the index of the token after it.
@@ -118,7 +121,7 @@ struct MigrationRunner {
                 sql.offset((first..<end).first(where: sql.isParameter) ?? first), "a migration cannot have parameters")
         }
         if sql.isWord(first, "ALTER"), let reason = self.reasonToNeedEmptyTable(sql.file.text(start..<start + length)) {
-            diagnostics.warning(sql.file, start, "\(reason), if the table has rows")
+            diagnostics.finding(sql.file, start, "\(reason), if the table has rows", key: self.name + " rows")
         }
         if let statement {
             self.strings.check(sql, first..<end, self.database)
@@ -129,7 +132,9 @@ struct MigrationRunner {
                 }
             }
         }
-        if sql.isWord(first, in: ["CREATE", "ALTER"]) { self.columnDefaults.check(sql, first..<end, self.database) }
+        if sql.isWord(first, in: ["CREATE", "ALTER"]) {
+            self.columnDefaults.check(sql, first..<end, of: self.name, self.database)
+        }
         return end
     }
 
@@ -216,7 +221,7 @@ struct MigrationRunner {
                     + Suggestion.hint(for: parent, in: tables))
         }
         let known = self.unresolved
-        self.unresolved = found.reduce(into: [:]) { $0[$1.key] = known[$1.key] ?? (sql.file, $1.value) }
+        self.unresolved = found.reduce(into: [:]) { $0[$1.key] = known[$1.key] ?? (self.name, sql.file, $1.value) }
     }
 
     /// Rejects violated foreign keys. Returns the mistakes of foreign keys whose parent columns are not unique, which a

@@ -31,10 +31,12 @@ struct MigrationScript {
         self.sql = SQLText(file, tokens)
         self.edits = sections.map { ($0, "") }
         if let last = tokens.last, last.kind == .comment, !last.isClosed { throw last.unclosed }
-        try self.readComments(tokens, hasPlaceholders: migration.isFlyway, &log)
+        try self.readComments(tokens, of: migration, &log)
         let advice = "; if a database has applied it, it also needs the line \"-- dqlite:checksum \(self.checksum)\""
         file.checkEncoding(&log, advice: advice)
-        file.checkInvisibleCharacters(in: tokens.filter { $0.kind != .comment }, &log)
+        if let found = file.invisibleCharacters(in: tokens.filter { $0.kind != .comment }).first {
+            log.finding(file, found.offset, found.message, key: migration.name + " invisible")
+        }
     }
 
     /// The SQL for the generated program.
@@ -102,11 +104,11 @@ struct MigrationScript {
     }
 
     /// Finds the parts, a checksum that the file declares, and placeholders that another tool would replace.
-    private mutating func readComments(_ tokens: [Token], hasPlaceholders: Bool, _ log: inout Diagnostics)
+    private mutating func readComments(_ tokens: [Token], of migration: MigrationFile, _ log: inout Diagnostics)
         throws(Mistake)
     {
         let file = self.sql.file
-        var (start, count, hasPlaceholders) = (0, 0, hasPlaceholders)
+        var (start, count, hasPlaceholders) = (0, 0, migration.isFlyway)
         for token in tokens {
             let offset = token.range.lowerBound
             guard token.kind == .comment else {
@@ -117,7 +119,9 @@ struct MigrationScript {
                     throw Mistake(offset, "placeholders are not supported; write the value in place of ${…}")
                 }
                 if hasPlaceholders, token.kind != .word, file.bytes[token.range].contains("${".utf8) {
-                    log.warning(file, offset, "placeholders are not supported, so ${…} stays in this text")
+                    log.finding(
+                        file, offset, "placeholders are not supported, so ${…} stays in this text",
+                        key: migration.name + " placeholder")
                 }
                 continue
             }

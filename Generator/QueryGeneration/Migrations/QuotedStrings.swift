@@ -48,20 +48,6 @@ struct QuotedStrings {
         }
     }
 
-    /// Warns about the findings of a migration, which may have been applied, unless a line `accept:` names it.
-    static func report(
-        _ found: [Mistake], of file: MigrationFile, accepted: [SourceFile.Word], _ diagnostics: inout Diagnostics
-    ) {
-        let key: String = file.name + " quoted"
-        guard !accepted.contains(where: { ReleaseCheck.accepts($0, key) }) else { return }
-        for mistake in found {
-            diagnostics.warning(
-                file.source, mistake.offset,
-                "\(mistake.message); correct the name or use single quotes, or if the migration is deployed, "
-                    + "add \"accept: \(key)\" to queries.conf")
-        }
-    }
-
     /// Returns statements that compile each view and trigger with double quotes. SQLite may reject some of them.
     private static func usesOfViewsAndTriggers(_ database: Database) -> [String] {
         var objects: [(table: String, isView: Bool)] = []

@@ -1,14 +1,16 @@
-/// Finds the triggers, UNIQUE indexes, and UNIQUE constraints that disappear with a table which a migration replaces.
+/// Finds the triggers, UNIQUE indexes, UNIQUE constraints, and AUTOINCREMENT that disappear with a table which a
+/// migration replaces.
 struct RebuildLosses {
     private enum Kind: String {
         case trigger
         case index = "UNIQUE index"
         case constraint = "UNIQUE constraint"
+        case autoincrement = "AUTOINCREMENT"
     }
 
     private struct Object {
         var kind: Kind
-        /// SQLite keeps no name for a constraint, so it gets one such as `book(author,title)`.
+        /// SQLite keeps no name for a constraint, so it gets one such as `book(author,title)` or `book(AUTOINCREMENT)`.
         var name: String
         var table: String
         /// The columns of an index as SQL strings, without its expressions.
@@ -41,6 +43,13 @@ struct RebuildLosses {
             WHERE s.type = 'table' AND list.origin = 'u' GROUP BY list.name ORDER BY 1
             """
         ) { self.before.append(Object(kind: .constraint, name: $0.text(0), table: $0.text(1), columns: $0.text(2))) }
+        var tables: [String] = []
+        try database.rows("SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name") {
+            tables.append($0.text(0))
+        }
+        self.before += tables.filter { database.hasAutoincrement($0) == true }.map {
+            Object(kind: .autoincrement, name: "\($0)(AUTOINCREMENT)", table: $0, columns: "")
+        }
     }
 
     /// Call this after it has run. It can also repair an earlier loss, or confirm it with a DROP.
@@ -67,10 +76,14 @@ struct RebuildLosses {
 
     func report(_ diagnostics: inout Diagnostics) {
         for (object, file, offset) in self.lost where !self.accepted.contains(object.name.lowercased()) {
-            diagnostics.warning(
+            let loss: String =
+                object.kind == .autoincrement
+                ? "its AUTOINCREMENT, so that the IDs of deleted rows can be used again"
+                : "the \(object.kind.rawValue) \(object.name)"
+            diagnostics.finding(
                 file, offset,
-                "this migration replaces \(object.table), which loses the \(object.kind.rawValue) "
-                    + "\(object.name); create it again, in a new migration if this one was applied; "
+                "this migration replaces \(object.table), which loses \(loss); "
+                    + "create it again, in a new migration if this one was applied; "
                     + "if this is intended, add \"dropped: \(ColumnExpansion.quoted(object.name, in: "\""))\" "
                     + "to queries.conf")
         }
@@ -78,6 +91,7 @@ struct RebuildLosses {
 
     /// Returns `true` if the table still exists, and has neither the object nor another key on the same columns.
     private static func isMissing(_ object: Object, _ database: Database) -> Bool {
+        if object.kind == .autoincrement { return database.hasAutoincrement(object.table) == false }
         let (table, name): (String, String) = (Schema.quoted(object.table), Schema.quoted(object.name))
         let ofTable = "SELECT 1 FROM sqlite_schema WHERE tbl_name = \(table) COLLATE NOCASE"
         let isOther = "name ISNULL OR name COLLATE NOCASE NOT IN (\(object.columns))"

@@ -2,7 +2,7 @@
 struct ColumnTypes {
     private(set) var list: [QueryFunction.Column] = []
     /// The columns of tables that the results come from.
-    private(set) var uses: [ColumnWarnings.Use] = []
+    private(set) var uses: [ColumnChecks.Use] = []
     /// The annotations that give a value the type `Decimal`, but no stored form.
     private(set) var decimalsWithoutForm: [Query.TypeAnnotation] = []
 
@@ -35,8 +35,8 @@ struct ColumnTypes {
             if let source = column.source {
                 self.uses.append(.init(column: source, type: type, isAnnotated: annotation != nil, offset: offset))
             } else if type.name == "Decimal", column.type.name == "Double" {
-                diagnostics.warning(
-                    query.sql.file, offset,
+                diagnostics.finding(
+                    .digits, in: query, offset,
                     "SQLite computes \(name) with about 15 digits, so the Decimal is not exact; compute it in Swift")
             }
             self.list.append(

@@ -2,7 +2,7 @@
 struct FunctionInference {
     let database: Database
     let schema: Schema
-    var warnings: ColumnWarnings
+    var columnChecks: ColumnChecks
 
     /// Analyzes a statement.
     ///
@@ -11,7 +11,7 @@ struct FunctionInference {
         try self.checkKind(query)
         try SQLCMacros.check(query.sql)
         let original = try self.prepare(query)
-        let quoted: Set<Int> = try QuotedNames(sql: query.sql, schema: self.schema, database: self.database).check(
+        let quoted: Set<Int> = try QuotedNames(query: query, schema: self.schema, database: self.database).check(
             &diagnostics)
         try self.checkCommand(query, original, &diagnostics)
         let numbers = try ParameterNumbers(query)
@@ -42,7 +42,7 @@ struct FunctionInference {
         let columns = try ColumnTypes(
             query, statement, query.command.returnsRows ? types : [], groups: groups, &diagnostics)
         try self.checkUnits(of: parameters.decimalsWithoutForm + columns.decimalsWithoutForm, in: text)
-        for use in parameters.uses + columns.uses { self.warnings.check(use, in: query.sql.file, &diagnostics) }
+        for use in parameters.uses + columns.uses { self.columnChecks.check(use, in: query.sql.file, &diagnostics) }
         var id: InsertedID?
         if query.command == .lastid, let table = expansion.target()?.table {
             id = try InsertedID(query, table, self.schema, self.database, &diagnostics)
@@ -66,8 +66,8 @@ struct FunctionInference {
             pieces: pieces, isReadOnly: statement.isReadOnly)
         function.changesView = !statement.isReadOnly && expansion.target()?.table.isView == true
         if function.changesView, query.command == .execrows || query.command == .execresult {
-            diagnostics.warning(
-                query.sql.file, query.commandOffset, "SQLite counts no changed rows for a view; use :exec")
+            diagnostics.finding(
+                .changes, in: query, query.commandOffset, "SQLite counts no changed rows for a view; use :exec")
         }
         if let id, id.returning != nil {
             let type = id.type ?? SwiftType(name: "Int", classes: .integer)

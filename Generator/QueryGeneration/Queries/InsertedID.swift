@@ -44,8 +44,8 @@ struct InsertedID {
             self.returning = " RETURNING " + (key.map { ColumnExpansion.quoted($0.name) } ?? alias)
         }
         guard canSkip else { return }
-        diagnostics.warning(
-            sql.file, query.commandOffset,
+        diagnostics.finding(
+            .lastid, in: query, query.commandOffset,
             "\(command) returns 0 if this statement inserts no row; "
                 + "use :optional, and add RETURNING \(key?.name ?? "rowid")"
         )

@@ -27,8 +27,7 @@ extension ParameterForms {
             return Mistake(
                 self.offset(of: index),
                 "\(name) is compared as \(filtered), but sorted as \(sorted), so pages would miss rows; use "
-                    + "DqliteMoney or a collation for decimals, or page with "
-                    + "(price, id) > (:price, :id) ORDER BY price, id"
+                    + "DqliteMoney or a collation for decimals"
             )
         }
         return nil
@@ -74,15 +73,15 @@ extension ParameterForms {
         for index in self.interpreter?.computedColumns.sorted() ?? []
         where Self.isDecimalText(self.schema.columns[index]) {
             let column = self.schema.columns[index]
-            self.warnings.append(
-                Mistake(
-                    self.query.sql.offset(self.query.sql.firstName(column.name) ?? 0),
-                    "SQLite computes \(column.table).\(column.name) with about 15 digits, and stores text such as 0.0, "
-                        + "which equals no Decimal; compute it in Swift, or use DqliteMoney"))
+            let finding = Mistake(
+                self.query.sql.offset(self.query.sql.firstName(column.name) ?? 0),
+                "SQLite computes \(column.table).\(column.name) with about 15 digits, and stores text such as 0.0, "
+                    + "which equals no Decimal; compute it in Swift, or use DqliteMoney")
+            self.findings.append((.digits, finding))
         }
     }
 
-    /// Warns about arrays whose elements may reach a comparison on a way that no rule follows.
+    /// Finds arrays whose elements may reach a comparison on a way that no rule follows.
     mutating func checkArrays(_ indexes: [Int]) {
         let meetsColumn = self.interpreter?.comparedOperands.contains { operands in
             operands.contains { $0.value.isJSON }
@@ -92,10 +91,10 @@ extension ParameterForms {
             self.function.parameters[self.sources[index]].type.identifiers.last != "DqliteDay"
         else { return }
         let name = self.function.parameters[self.sources[index]].name
-        self.warnings.append(
-            Mistake(
-                self.offset(of: index),
-                "the elements of \(name) have another form in JSON than in a column, so they may match no row; "
-                    + "write IN (:\(name)), and annotate the type of one element"))
+        let finding = Mistake(
+            self.offset(of: index),
+            "the elements of \(name) have another form in JSON than in a column, so they may match no row; "
+                + "write IN (:\(name)), and annotate the type of one element")
+        self.findings.append((.comparison, finding))
     }
 }

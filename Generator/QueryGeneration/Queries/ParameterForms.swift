@@ -20,7 +20,9 @@ struct ParameterForms {
     private(set) var adapted: Set<Int> = []
     /// Why the statement is wrong, or `nil` if nothing shows that.
     private(set) var mistake: Mistake?
-    var warnings: [Mistake] = []
+    /// A row value that compares a decimal as text, or `nil` if there is none.
+    private(set) var textOrder: Mistake?
+    var findings: [(kind: StatementFinding, finding: Mistake)] = []
 
     var hasChanged: Bool { self.sql?.pieces != nil }
 
@@ -36,8 +38,7 @@ struct ParameterForms {
 
         let types = self.sources.map { function.parameters[$0].type }
         let known = types.indices.filter { Self.parameter(types[$0]) != nil }
-        let hasDecimals = self.schema.columns.contains { Self.isDecimalText($0) && query.sql.firstName($0.name) != nil }
-        guard !known.isEmpty || hasDecimals else { return }
+        guard !known.isEmpty || self.schema.columns.contains(where: Self.isDecimalText) else { return }
         self.interpreter = catalog.database.comparisons(
             in: self.text, types.map(ConstantComparisons.field), self.schema)
         self.checkArithmetic()
@@ -48,6 +49,13 @@ struct ParameterForms {
         self.adapted = Set(sql.adapted.map { self.sources[$0] })
         self.mistake = sql.problem.map { Mistake(self.offset(of: known[0]), $0) } ?? self.pagingMistake(sql)
         self.mistake = self.mistake ?? self.decimalWithNumber() ?? self.unadaptedParameter(known, types, sql)
+        self.textOrder = sql.orderedAsText.min().map {
+            Mistake(
+                self.offset(of: $0),
+                "a row value compares this Decimal as text, so 10 is less than 9; "
+                    + "use DqliteMoney or a collation for decimals"
+            )
+        }
         self.checkArrays(
             known.filter { Self.parameter(types[$0])?.shape == .array && !self.adapted.contains(self.sources[$0]) })
     }

@@ -6,7 +6,7 @@ struct ParameterTypes {
     /// The same as functions receive them, which no affinity converts.
     private(set) var arguments: [Relation.Field] = []
     /// The columns that the parameters are compared with or stored in.
-    private(set) var uses: [ColumnWarnings.Use] = []
+    private(set) var uses: [ColumnChecks.Use] = []
     let numbers: ParameterNumbers
     /// The tokens of the group of values that is repeated for each row, including the parentheses.
     private(set) var valuesGroup: Range<Int>?
@@ -35,7 +35,9 @@ struct ParameterTypes {
             let annotation = query.parameterTypes.first { labels.contains($0.name) }
             unused.removeAll { $0.offset == annotation?.offset }
             let kind = try self.kind(tokens, name)
-            let use = inferred[index]
+            var use = inferred[index]
+            // SQLite allows NULL in most primary keys, but nothing could find that row by its key.
+            if let column = use.column, schema.columns[column].keyPosition > 0 { use.isNullable = false }
             if annotation == nil, !use.conflict.isEmpty {
                 let uses = use.conflict.joined(separator: " and as ")
                 throw Mistake(
@@ -59,8 +61,7 @@ struct ParameterTypes {
             if let column = use.column {
                 self.uses.append(
                     .init(
-                        column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0]),
-                        storesNull: isOptional && use.isNullable && annotation?.type.isOptional == nil))
+                        column: column, type: type, isAnnotated: annotation != nil, offset: self.sql.offset(tokens[0])))
             }
         }
         for annotation in unused where !(names + numbers.names).contains(annotation.name) {

@@ -43,7 +43,7 @@ struct Query {
     /// Whether all parameters are compared in their stored forms.
     var keepsComparisons = false
     /// The findings that `-- accept:` turns off.
-    var accepted: Set<ValueChecks.Kind> = []
+    var accepted: Set<StatementFinding> = []
     /// The indexes of the parameters that ``Amounts`` has found to be a `DqliteMoney`.
     var amounts: Set<Int> = []
     /// The offset of `-- values: many`, with which an INSERT accepts many rows, or `nil` if it is missing.

@@ -4,7 +4,8 @@ struct QueryAnalyzer {
     let indexed: Catalog
     /// The same without any index, and with only the unique ones.
     let plain: [Catalog]
-    private let warnings: ColumnWarnings
+    private let columnChecks: ColumnChecks
+    private var decimals: DecimalOrder?
 
     var schema: Schema { self.indexed.schema }
 
@@ -15,12 +16,13 @@ struct QueryAnalyzer {
             try indexed.withoutIndexes(keepsUnique: keeps, settings)
         }
         self.init(indexed, plain: plain)
+        self.decimals = try DecimalOrder(indexed, settings)
     }
 
     init(_ indexed: Catalog, plain: [Catalog]) {
         self.indexed = indexed
         self.plain = plain
-        self.warnings = ColumnWarnings(indexed.schema, indexed.database)
+        self.columnChecks = ColumnChecks(indexed.schema, indexed.database)
     }
 
     /// Analyzes a statement.
@@ -41,10 +43,18 @@ struct QueryAnalyzer {
         let forms = ParameterForms(function, of: query, in: plain)
         let constant = try ConstantComparisons(function, of: query, adapted: forms.adapted, plain.schema).first(
             in: plain.database)
-        if let mistake = constant ?? forms.mistake { throw mistake }
-        for warning in forms.warnings { diagnostics.warning(query.sql.file, warning.offset, warning.message) }
+        let comparison: Mistake? = constant ?? forms.mistake
+        if let comparison { diagnostics.finding(.comparison, in: query, comparison.offset, comparison.message) }
+        for (kind, finding) in forms.findings { diagnostics.finding(kind, in: query, finding.offset, finding.message) }
+        // The checks of orders and forms would describe a reported comparison again.
+        let isReported: Bool = comparison != nil && !query.accepted.contains(.comparison)
+        if !isReported, let order = self.decimals?.finding(in: function, of: query) ?? forms.textOrder {
+            diagnostics.finding(.decimal, in: query, order.offset, order.message)
+        }
         let traced = try TracedStatement(function, of: query, in: plain)
-        try self.checkValues(of: traced, &function, &diagnostics)
+        ValueChecks(statement: traced, scratch: self.columnChecks.scratch).report(
+            checksForms: !isReported, &diagnostics)
+        if let request = Amounts(traced)?.complete(&function).first { throw request }
         function.splitting = RowSplitting(query, in: self.indexed.database)
         forms.apply(to: &function)
         function.parts = try OptionalFilters.parts(of: function, query, in: self.indexed.database)
@@ -87,7 +97,7 @@ struct QueryAnalyzer {
             !query.sql.parameters.isEmpty
         else { return query }
         var (query, trial, ignored): (Query, FunctionInference, Diagnostics) = (query, inference, Diagnostics())
-        trial.warnings = ColumnWarnings(plain.schema, plain.database)
+        trial.columnChecks = ColumnChecks(plain.schema, plain.database)
         // The caller reports a mistake, when it infers the function again.
         while let function = try? trial.function(for: query, &ignored),
             let found = try? Amounts(TracedStatement(function, of: query, in: plain))?.moneyParameters,
@@ -98,25 +108,13 @@ struct QueryAnalyzer {
         return query
     }
 
-    /// Completes the types of amounts, and reports values that do not fit.
-    private func checkValues(
-        of statement: TracedStatement, _ function: inout QueryFunction, _ diagnostics: inout Diagnostics
-    ) throws(Mistake) {
-        let checks = ValueChecks(statement: statement, scratch: self.warnings.scratch)
-        for kind in ValueChecks.Kind.allCases where !statement.query.accepted.contains(kind) {
-            for finding in checks.findings(of: kind) {
-                if kind == .null { throw finding }
-                diagnostics.warning(statement.query.sql.file, finding.offset, finding.message)
-            }
-        }
-        if let request = Amounts(statement)?.complete(&function).first { throw request }
-    }
-
     /// Returns what infers the types of a statement, and the catalog in which its comparisons are checked.
     func inference(for query: Query) -> (types: FunctionInference, plain: Catalog) {
         let text = query.sql.file.text(query.sql.range)
         // Only a statement with INDEXED BY needs all indexes.
         let plain = self.plain.first { (try? $0.database.prepare(text)) != nil } ?? self.indexed
-        return (FunctionInference(database: plain.database, schema: plain.schema, warnings: self.warnings), plain)
+        return (
+            FunctionInference(database: plain.database, schema: plain.schema, columnChecks: self.columnChecks), plain
+        )
     }
 }

@@ -60,7 +60,6 @@ struct QueryFileParser {
     /// Returns the statements, and reports mistakes. The result does not contain statements with mistakes.
     mutating func parse(_ diagnostics: inout Diagnostics) -> [Query] {
         var queries: [Query] = []
-        self.file.checkInvisibleCharacters(in: self.tokens, &diagnostics)
         while self.position < self.tokens.count {
             do throws(Mistake) {
                 if let query = try self.nextQuery() { queries.append(query) }
@@ -69,8 +68,20 @@ struct QueryFileParser {
                 self.skipToNextName()
             }
         }
+        self.reportInvisibleCharacter(queries, &diagnostics)
         self.reportMisplacedAnnotations(&diagnostics)
         return queries
+    }
+
+    /// Reports the first invisible character that its statement does not accept.
+    private func reportInvisibleCharacter(_ queries: [Query], _ diagnostics: inout Diagnostics) {
+        for found in self.file.invisibleCharacters(in: self.tokens) {
+            guard let query = queries.last(where: { $0.nameOffset <= found.offset }) else {
+                return diagnostics.finding(self.file, found.offset, found.message)
+            }
+            if query.accepted.contains(.invisible) { continue }
+            return diagnostics.finding(.invisible, in: query, found.offset, found.message)
+        }
     }
 
     /// Warns about annotations that have no effect, because they are not between a name and its statement.
@@ -101,9 +112,9 @@ struct QueryFileParser {
         var offset: Int
 
         /// The findings in `-- accept:`. With other words, such a comment is documentation.
-        var acceptedKinds: [ValueChecks.Kind]? {
+        var acceptedKinds: [StatementFinding]? {
             let names: [Substring] = self.words.flatMap { $0.text.split(separator: ",") }
-            let kinds: [ValueChecks.Kind] = names.compactMap { ValueChecks.Kind(rawValue: String($0)) }
+            let kinds: [StatementFinding] = names.compactMap { StatementFinding(rawValue: String($0)) }
             return self.key == "accept" && !kinds.isEmpty && kinds.count == names.count ? kinds : nil
         }
     }

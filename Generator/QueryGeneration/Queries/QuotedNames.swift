@@ -1,12 +1,13 @@
 /// Finds names in double quotes that are not columns. SQLite reads such a name as a string, so that
 /// `DELETE … WHERE "misspelled" IS NOT NULL` deletes every row.
 struct QuotedNames {
-    let sql: SQLText
+    let query: Query
     let schema: Schema
     let database: Database
+    private var sql: SQLText { self.query.sql }
 
     /// Rejects an unknown name. If it stands where a value is expected and resembles no column, it is probably meant as
-    /// a string, and causes only a warning.
+    /// a string, which is a finding.
     ///
     /// - Returns: The tokens in double quotes that refer to a name.
     func check(_ diagnostics: inout Diagnostics) throws(Mistake) -> Set<Int> {
@@ -22,10 +23,10 @@ struct QuotedNames {
                 let advice = hint.isEmpty ? "; if this is a string, write it in single quotes" : hint
                 throw Mistake(offset, "no such column: \(name)\(advice)")
             }
-            diagnostics.warning(
-                self.sql.file, offset,
+            diagnostics.finding(
+                .quoted, in: self.query, offset,
                 "no such column: \(name); SQLite reads it as a string, "
-                    + "so write \(Schema.quoted(name)) if that is intended"
+                    + "so correct the name, or write \(Schema.quoted(name))"
             )
             names.remove(token)
         }

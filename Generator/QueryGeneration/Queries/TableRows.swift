@@ -55,7 +55,7 @@ struct TableRows {
                 diagnostics.error(file, error.offset, error.message)
             }
         }
-        // The statements' own analyzer warns only once about each column.
+        // The statements' own analyzer reports each column only once.
         self.settings = settings
         self.analyzer = QueryAnalyzer(analyzer.indexed, plain: analyzer.plain)
         self.tables = Dictionary(analyzer.schema.tables.map { ($0.name.lowercased(), $0) }) { first, _ in first }

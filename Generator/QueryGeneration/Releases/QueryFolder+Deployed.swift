@@ -59,7 +59,8 @@ extension QueryFolder {
         let reason: String
         do throws(FileError) {
             let result: QueryGeneration = try self.generate()
-            guard let error = result.diagnostics.first(where: { $0.severity == .error }) else { return result }
+            // The deployed release runs despite its findings, and only the new one can accept them.
+            guard let error = result.diagnostics.first(where: \.isMistake) else { return result }
             reason = error.description
         } catch {
             reason = error.description

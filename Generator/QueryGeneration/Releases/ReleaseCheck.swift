@@ -13,7 +13,7 @@ struct ReleaseCheck {
     /// The migration or the settings that are being checked.
     private var place: (name: String, file: SourceFile)
 
-    /// Neither release may have errors.
+    /// Neither release may have mistakes.
     init(_ release: QueryGeneration, against deployed: QueryGeneration) {
         var ignored = Diagnostics()
         let file: SourceFile = release.configuration ?? SourceFile(path: "queries.conf", bytes: [])
@@ -24,9 +24,8 @@ struct ReleaseCheck {
         do throws(SQLError) { try self.run(Configuration(deployed.configuration, &ignored)) } catch {
             self.log.error(self.place.file, 0, "this fails on the deployed schema: \(error.message)")
         }
-        // Such a line also silences the build's warning about a deployed migration.
-        let keys: [String] =
-            self.keys + release.migrations.filter { !$0.quotedStrings.isEmpty }.map { $0.name + " quoted" }
+        // Such a line can also accept a finding of the build.
+        let keys: [String] = self.keys + release.findingKeys
         for line in self.settings.accepted where !keys.contains(where: { Self.accepts(line, $0) }) {
             self.log.warning(file, line.offset, "this line accepts no finding; remove it if its release is deployed")
         }
@@ -66,17 +65,12 @@ struct ReleaseCheck {
             self.report(
                 Finding(.type, column.fullName, "\(column.fullName) gets another stored form", users(of: column)))
         }
-        let known: [[String]] = self.deployed.incompleteChildren.map { [$0.statement, $0.column] }
-        for new in self.release.incompleteChildren where !known.contains([new.statement, new.column]) {
-            self.report(Finding(.children, "\(new.statement).\(new.column)", new.problem))
-        }
         let pending: [Migration] = self.release.migrations.filter { new in
             !self.deployed.migrations.contains { $0.name == new.name && Self.isUnchanged($0, new) }
         }
         let hasSteps: Bool = self.compareHistories()
         for migration in pending {
             self.place = (migration.name, migration.source)
-            if let mistake = migration.quotedStrings.first { self.report(Finding(.quoted, "", mistake.message)) }
             guard hasSteps else { continue }
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)

@@ -7,6 +7,11 @@ package struct Diagnostic: Hashable, Sendable, CustomStringConvertible {
     package var line: Int
     package var column: Int
     package var message: String
+    /// Whether this error is a finding: SQLite runs the SQL, but its results or the data that it stores can be wrong.
+    var isFinding = false
+
+    /// Whether this error leaves the generator without a schema or a function.
+    var isMistake: Bool { self.severity == .error && !self.isFinding }
 
     package var description: String {
         "\(self.path):\(self.line):\(self.column): \(self.severity.rawValue): \(self.message)"
@@ -14,9 +19,18 @@ package struct Diagnostic: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Collects the messages of a run.
+///
+/// A mistake and a finding both stop the build, but a line can accept a finding, and the analysis continues after it. A
+/// warning is only for speed, and for a setting or a file that has no effect.
 struct Diagnostics {
     private(set) var list: [Diagnostic] = []
+    /// The lines `accept:` of `queries.conf`.
+    var acceptedLines: [SourceFile.Word] = []
+    /// The text after `accept:` for each finding that such a line can accept.
+    private(set) var keys: [String] = []
+
     var hasErrors: Bool { self.list.contains { $0.severity == .error } }
+    var hasMistakes: Bool { self.list.contains(where: \.isMistake) }
 
     mutating func error(_ file: SourceFile, _ offset: Int, _ message: String) {
         let offset = min(offset, file.bytes.count)
@@ -28,6 +42,25 @@ struct Diagnostics {
 
     mutating func warning(_ file: SourceFile, _ offset: Int, _ message: String) {
         self.add(.warning, file, offset, message)
+    }
+
+    /// Reports a finding whose message names the setting that settles it.
+    mutating func finding(_ file: SourceFile, _ offset: Int, _ message: String) {
+        self.add(.error, file, offset, message)
+        self.list[self.list.count - 1].isFinding = true
+    }
+
+    /// Reports a finding about a migration or a column, unless `queries.conf` has the line `accept: KEY`.
+    mutating func finding(_ file: SourceFile, _ offset: Int, _ message: String, key: String) {
+        self.keys.append(key)
+        guard !self.acceptedLines.contains(where: { ReleaseCheck.accepts($0, key) }) else { return }
+        self.finding(file, offset, message + "; to keep it as it is, add \"accept: \(key)\" to queries.conf")
+    }
+
+    /// Reports a finding about a statement, unless the statement accepts its kind.
+    mutating func finding(_ kind: StatementFinding, in query: Query, _ offset: Int, _ message: String) {
+        guard !query.accepted.contains(kind) else { return }
+        self.finding(query.sql.file, offset, message + "; if this is intended, add \"-- accept: \(kind.rawValue)\"")
     }
 
     private mutating func add(_ severity: Diagnostic.Severity, _ file: SourceFile, _ offset: Int, _ message: String) {

@@ -14,15 +14,16 @@ extension SourceFile {
         return nil
     }
 
-    /// Warns about the first such character in a name or in an annotation. It can change the meaning of a statement
-    /// without an error: before LEFT JOIN, it turns LEFT into an alias.
-    func checkInvisibleCharacters(in tokens: [Token], _ diagnostics: inout Diagnostics) {
-        for token in tokens where token.kind != .string && token.kind != .quotedName {
-            guard let (offset, name) = self.invisibleCharacter(in: token.range),
+    /// Describes each name and annotation with such a character. It can change the meaning of a statement without an
+    /// error: before LEFT JOIN, it turns LEFT into an alias.
+    func invisibleCharacters(in tokens: [Token]) -> [Mistake] {
+        tokens.compactMap { token in
+            guard token.kind != .string, token.kind != .quotedName,
+                let (offset, name) = self.invisibleCharacter(in: token.range),
                 token.kind != .comment || self.hasDamagedAnnotation(token.range)
-            else { continue }
-            return diagnostics.warning(
-                self, offset, "the invisible character \(name) counts as a letter here; remove it, or type a space")
+            else { return nil }
+            return Mistake(
+                offset, "the invisible character \(name) counts as a letter here; remove it, or type a space")
         }
     }
 

@@ -8,6 +8,9 @@ import Foundation
 enum GoldenCalls {
     static var all: [GoldenCall] {
         var calls: [GoldenCall] = []
+        calls.add("accepted-quoted-string", "frenchAuthors") { database, arguments in
+            try await database.frenchAuthors()
+        }
         calls.add("aggregate-with-filter", "aggregateWithFilter") { database, arguments in
             try await database.aggregateWithFilter(minimum: arguments.value("minimum") as Int)
         }
@@ -174,7 +177,7 @@ enum GoldenCalls {
             try await database.useLabel(name: arguments.value("name") as String)
         }
         calls.add("last-id", "useWord") { database, arguments in
-            try await database.useWord(text: arguments.value("text") as String?)
+            try await database.useWord(text: arguments.value("text") as String)
         }
         calls.add("last-id", "addLabelOrIgnore") { database, arguments in
             try await database.addLabelOrIgnore(name: arguments.value("name") as String)
@@ -533,15 +536,6 @@ enum GoldenCalls {
         calls.add("warning-automatic-index", "warningAutomaticIndex") { database, arguments in
             try await database.warningAutomaticIndex(id: arguments.value("id") as Int)
         }
-        calls.add("warning-column-types", "eventWithWarnings") { database, arguments in
-            try await database.eventWithWarnings(id: arguments.value("id") as Int)
-        }
-        calls.add("warning-column-types", "eventTotal") { database, arguments in
-            try await database.eventTotal()
-        }
-        calls.add("warning-column-types", "eventTexts") { database, arguments in
-            try await database.eventTexts(words: arguments.value("words") as String)
-        }
         calls.add("warning-exec-with-columns", "execWithColumns") { database, arguments in
             try await database.execWithColumns()
         }
@@ -550,9 +544,6 @@ enum GoldenCalls {
         }
         calls.add("warning-misplaced-annotation", "misplacedAnnotations") { database, arguments in
             try await database.misplacedAnnotations(id: arguments.value("id") as Int)
-        }
-        calls.add("warning-quoted-string", "frenchAuthors") { database, arguments in
-            try await database.frenchAuthors()
         }
         calls.add("warning-scan", "warningScan") { database, arguments in
             try await database.warningScan(price: arguments.value("price") as Double)

@@ -127,8 +127,6 @@ struct FilterComparison {
         do {
             function = try self.analyzer.function(for: query, &diagnostics)
         } catch {
-            // The generator rejects a comparison of a number with text.
-            if error.message.hasPrefix("SQLite compares") { return }
             return self.contradictions.append("\(error): \(sql)")
         }
         if !function.parts.isEmpty { self.count += 1 }

@@ -23,7 +23,7 @@ nonisolated extension DqliteQueryable {
 
     @discardableResult
     func useWord(
-        text: String?,
+        text: String,
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> Int {
@@ -126,7 +126,7 @@ nonisolated extension DqliteBatch {
 
     @discardableResult
     mutating func useWord(
-        text: String?,
+        text: String,
         requiringChanges callChanges: Int? = nil,
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<Int> {

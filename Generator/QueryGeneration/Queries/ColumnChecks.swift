@@ -1,5 +1,5 @@
-/// Warns about columns whose values do not fit their Swift types, at the first statement that uses them.
-final class ColumnWarnings {
+/// Reports columns whose values do not fit their Swift types, at the first statement that uses them.
+final class ColumnChecks {
     /// A parameter or a result that comes from a column.
     struct Use {
         /// The index in ``Schema/columns``.
@@ -7,8 +7,6 @@ final class ColumnWarnings {
         var type: SwiftType
         var isAnnotated: Bool
         var offset: Int
-        /// Whether this is a parameter that is optional only because the column accepts NULL.
-        var storesNull = false
     }
 
     private let schema: Schema
@@ -16,7 +14,6 @@ final class ColumnWarnings {
     /// A database for evaluating expressions. In the other one, the date functions are only declared.
     let scratch = Database()
     private var checked: [Int: Set<SwiftType>] = [:]
-    private var reportedKeys: Set<Int> = []
 
     init(_ schema: Schema, _ database: Database) {
         self.schema = schema
@@ -25,18 +22,17 @@ final class ColumnWarnings {
 
     func check(_ use: Use, in file: SourceFile, _ diagnostics: inout Diagnostics) {
         let column = self.schema.columns[use.column]
-        if use.storesNull, column.keyPosition > 0, self.reportedKeys.insert(use.column).inserted {
-            diagnostics.warning(
-                file, use.offset,
-                "\(column.table).\(column.name) is in the primary key but accepts NULL, so nil stores a row without a "
-                    + "key; declare it NOT NULL, or annotate the parameter as \(use.type.name)!")
-        }
         let isGuess = !use.isAnnotated && !column.isConfigured
-        guard isGuess || use.type != .string, self.checked[use.column, default: []].insert(use.type).inserted,
-            let problem = (isGuess ? self.unindexed(column) : nil) ?? self.conversion(column, use.type)
-                ?? self.otherDefault(column, use.type)
-        else { return }
-        diagnostics.warning(file, use.offset, "\(column.table).\(column.name) \(problem)")
+        guard isGuess || use.type != .string, self.checked[use.column, default: []].insert(use.type).inserted else {
+            return
+        }
+        let problems: [(kind: String, text: String?)] = [
+            ("type", (isGuess ? self.unindexed(column) : nil) ?? self.conversion(column, use.type)),
+            ("default", self.otherDefault(column, use.type)),
+        ]
+        for case (let kind, let text?) in problems {
+            diagnostics.finding(file, use.offset, "\(column.fullName) \(text)", key: "\(column.fullName) \(kind)")
+        }
     }
 
     private func setting(_ column: Schema.Column, _ type: String) -> String {
@@ -57,7 +53,10 @@ final class ColumnWarnings {
 
     /// Describes how the affinity of a column changes the values of a type.
     private func conversion(_ column: Schema.Column, _ type: SwiftType) -> String? {
-        if type.name == "Decimal", type.form ?? .standard == .standard,
+        // A declaration such as DECIMAL(10, 2) asks for no more digits than a REAL has.
+        let digits: Int? = Int(
+            TypeMap.key(column.declaredType).drop { $0 != "(" }.dropFirst().prefix(while: \.isNumber))
+        if type.name == "Decimal", type.form ?? .standard == .standard, digits ?? .max > 15,
             self.stored("'1.5'", in: column)?.classes != .text
         {
             return "has the type \(column.declaredType), so SQLite rounds a Decimal to about 15 digits; declare it as "

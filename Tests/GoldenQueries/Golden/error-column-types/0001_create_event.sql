@@ -9,7 +9,7 @@ CREATE TABLE event (
     token UUID DEFAULT (randomblob(16)),
     done BOOLEAN DEFAULT 'false',
     created INTEGER DEFAULT CURRENT_TIMESTAMP,
-    price DECIMAL(10, 2),
+    price DECIMAL(30, 2),
     as_text TEXT,
     other_unit INTEGER DEFAULT (unixepoch()),
     right_date DATETIME DEFAULT CURRENT_TIMESTAMP,

@@ -1,0 +1,22 @@
+/// A way in which a statement that SQLite accepts can return or store wrong values. The raw value is its name in
+/// `-- accept:`.
+enum StatementFinding: String {
+    /// The findings of ``ValueChecks``.
+    case form, fraction, null, `enum`, order
+    /// A comparison that cannot depend on its values, or that no form of a parameter makes right.
+    case comparison
+    /// Decimals are sorted as text.
+    case decimal
+    /// A decimal is computed as a REAL.
+    case digits
+    /// A `json_object` lacks a key of its struct.
+    case children
+    /// SQLite reads a name in double quotes as a string.
+    case quoted
+    /// `:lastid` can return 0.
+    case lastid
+    /// SQLite counts no changed rows for a view.
+    case changes
+    /// SQLite reads an invisible character as a letter.
+    case invisible
+}

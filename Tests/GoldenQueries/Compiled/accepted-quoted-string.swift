@@ -1,0 +1,1 @@
+../Golden/accepted-quoted-string/query.swift

@@ -1,1 +1,0 @@
-../Golden/migration-warning-foreign-key/migrations.swift

@@ -1,1 +1,0 @@
-../Golden/migration-warning-missing-parent/migrations.swift

@@ -1,1 +1,0 @@
-../Golden/migration-warning-new-column/migrations.swift

@@ -1,1 +1,0 @@
-../Golden/migration-warning-view/migrations.swift

@@ -1,1 +1,0 @@
-../Golden/warning-column-types/query.swift

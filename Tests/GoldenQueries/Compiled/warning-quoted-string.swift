@@ -1,1 +1,0 @@
-../Golden/warning-quoted-string/query.swift
