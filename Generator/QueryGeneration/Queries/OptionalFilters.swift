@@ -121,15 +121,44 @@ struct OptionalFilters {
     private func becomesArgument(_ term: FilterTerms.Term, _ hidden: Set<String>) -> Bool {
         let isList: Bool = self.values(term.switches).contains { self.function.parameters[$0].isOptionalList }
         guard !hidden.isEmpty, !isList else { return false }
-        let before: String = self.sql.text(0..<term.range.lowerBound)
-        let after: String = self.sql.text(term.range.upperBound..<self.sql.count)
-        let programs: [[[String]]] = [term.range, term.test].compactMap { kept in
-            self.database.program(of: "\(before) (\(self.sql.text(kept))) \(after)")
+        let programs: [[[String]]] = [term.range, term.test].compactMap {
+            self.program(with: "(\(self.sql.text($0)))", for: term)
         }
         guard programs.count == 2 else { return true }
-        let matches: [Int] = programs.map { $0.count { $0[0] == "Function" && $0[4].lowercased() == "match(2)" } }
+        let matches: [Int] = programs.map { Self.calls(of: ["match"], in: $0) }
         let reads: [Int] = programs.map { $0.count { $0[0] == "VColumn" && hidden.contains($0[2]) } }
         return matches[1] >= matches[0] && reads[0] != reads[1]
+    }
+
+    /// Returns `true` if a virtual table would search for a pattern of LIKE or GLOB in the test, which it cannot do
+    /// inside OR. A search can find other rows than the operator: the trigram tokenizer of SQLite 3.40 finds none for
+    /// `%Kö%`. The nodes can have that version, whichever one the build has.
+    private func becomesSearch(_ term: FilterTerms.Term) -> Bool {
+        let test: String = self.sql.text(term.test)
+        guard let searched = self.program(with: "(\(test))", for: term),
+            searched.contains(where: { $0[0] == "VFilter" }),
+            let scanned = self.program(with: "+(\(test))", for: term),
+            let omitted = self.program(with: Self.omitted, for: term)
+        else { return false }
+        // The instruction before VFilter has the number of arguments, and P4 has the table's plan.
+        let plans: [[[String]]] = [searched, scanned].map { program in
+            zip(program, program.dropFirst()).filter { $1[0] == "VFilter" }.map { [$0[1], $1[4]] }
+        }
+        let hasPattern: Bool =
+            Self.calls(of: ["like", "glob"], in: scanned) > Self.calls(of: ["like", "glob"], in: omitted)
+        // MATCH works only as a search, so the statement as it is written has no rows that could change.
+        let needsSearch: Bool = Self.calls(of: ["match"], in: scanned) > Self.calls(of: ["match"], in: searched)
+        return hasPattern && !needsSearch && plans[0] != plans[1]
+    }
+
+    /// Returns the program of the statement with other SQL in the place of a term, or `nil` if it does not compile.
+    private func program(with text: String, for term: FilterTerms.Term) -> [[String]]? {
+        let after: String = self.sql.text(term.range.upperBound..<self.sql.count)
+        return self.database.program(of: "\(self.sql.text(0..<term.range.lowerBound)) \(text) \(after)")
+    }
+
+    private static func calls(of names: [String], in program: [[String]]) -> Int {
+        program.count { $0[0] == "Function" && names.contains(FunctionCall($0[4]).name) }
     }
 
     /// - Returns: Whether SQLite accepts the text, and whether it does so without reading a quoted name as a string.
@@ -173,7 +202,9 @@ struct OptionalFilters {
             let shared = Set(self.values(outside + inside.filter { !term.test.contains($0) }))
             let own: [Int] = inside.filter { term.test.contains($0) && shared.isDisjoint(with: self.values([$0])) }
             let test: Range<Int> = self.sql.offset(term.test.lowerBound)..<self.end(before: term.test.upperBound)
-            let pieces: [QueryFunction.Piece] = self.pieces(test, named: own, between: (" (", ")"))
+            // After a unary plus, SQLite tests each row, as it does inside OR.
+            let open: String = self.becomesSearch(term) ? " +(" : " ("
+            let pieces: [QueryFunction.Piece] = self.pieces(test, named: own, between: (open, ")"))
             parts.append(Part(switches: Set(self.values(term.switches)).sorted(), pieces: pieces))
             start = term.range.upperBound
         }
