@@ -55,8 +55,7 @@ import Testing
         Ban(
             pattern:
                 #"(\.message|[eE]rror\.description|error\)")\??( [=!]= |\.(contains|has\w+fix|starts)\()"#,
-            example: #"error.message.contains("not leader")"#, allowed: ["PeerClient.swift"],
-            replacement: "a typed cause; only PeerClientError.init may match the messages of released nodes"),
+            example: #"error.message.contains("not leader")"#, allowed: [], replacement: "a typed cause"),
         Ban(
             pattern: #""/\*"|"\*/"|ascii: "`""#, example: #"sql.hasPrefix("/*")"#,
             folders: ["Sources", "Generator/QueryGeneration"], replacement: "SQLTokens"),
