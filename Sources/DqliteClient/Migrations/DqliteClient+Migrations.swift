@@ -178,7 +178,7 @@ extension DqliteClient {
         endingBy end: NIODeadline, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         let connection = session.connection
-        // SQLite ignores this PRAGMA inside a transaction. The setting lasts until the session ends.
+        // Inside the transaction, a migration's own `PRAGMA foreign_keys = ON` would undo this.
         try await connection.execute("PRAGMA foreign_keys = OFF")
         do {
             return try await connection.withTransaction(options: self.options(until: deadline)) { transaction in

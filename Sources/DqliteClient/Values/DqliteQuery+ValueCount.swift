@@ -1,7 +1,7 @@
 import DqliteSQL
 
 extension DqliteQuery {
-    /// Throws if the node would bind NULL to a placeholder without a value, or would ignore a value (rule 81).
+    /// Throws if a placeholder lacks a value, or if the node would ignore one, before any statement runs (rule 81).
     func checkValueCount() throws(DqliteError) {
         let (needed, given): (Int, Int) = (SQLText.valueCount(of: self.sql), self.bindings.count)
         // If a value could not be encoded, the count is wrong too, but that problem has a more exact error.

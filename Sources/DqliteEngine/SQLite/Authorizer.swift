@@ -309,7 +309,7 @@ final class Authorizer {
         "TEMP objects need a session, because requests without one leave no state behind" + Authorizer.sessionAdvice
 
     private static let sessionAdvice: String =
-        "; use withConnection in Swift, or set the option DQLITE_CLIENT_SESSION in C"
+        "; use withConnection in Swift"
 
     private static func isSchemaTable(_ name: UnsafePointer<CChar>?) -> Bool {
         sqlite3_stricmp(name, "sqlite_master") == 0 || sqlite3_stricmp(name, "sqlite_temp_master") == 0
