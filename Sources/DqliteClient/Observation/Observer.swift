@@ -194,12 +194,16 @@ final class Observer<Value> {
             // closure could compute a parameter such as the current time, and another client could then commit a row
             // with a later time just before the first query. The query would exclude that row, and no change would wake
             // it.
-            if !self.observation.hasFixedQueries {
-                _ = try await snapshot.query(
-                    "SELECT 1 WHERE 0", options: .defaults.measured, file: self.observation.file,
-                    line: self.observation.line)
+            if self.observation.hasFixedQueries { return try await self.observation.body(snapshot) }
+            _ = try await snapshot.query(
+                "SELECT 1 WHERE 0", options: .defaults.measured, file: self.observation.file,
+                line: self.observation.line)
+            let state = TransactionState(on: session.link)
+            defer { state.finish() }
+            let open = OpenTransaction(client: self.client, state: state, isLiveQuery: true)
+            return try await OpenTransaction.$current.bind(OpenTransaction.current + [open]) {
+                try await self.observation.body(snapshot)
             }
-            return try await self.observation.body(snapshot)
         }
         let summary = snapshot.end()
         try Task.checkCancellation()

@@ -154,34 +154,3 @@ extension DqliteClient {
         }
     }
 }
-
-/// A transaction that can write, and in whose closure the current task runs.
-struct OpenTransaction: Sendable {
-    @TaskLocal static var current: [OpenTransaction] = []
-
-    private let client: DqliteClient
-    private let state: TransactionState
-    /// The task that runs the closure. Tasks that it starts inherit this value.
-    private let task = ReaderTask.current
-
-    init(client: DqliteClient, state: TransactionState) {
-        self.client = client
-        self.state = state
-    }
-
-    /// Throws if the current task runs in the closure of an open transaction on the database of `client`. A call on the
-    /// client would wait for the transaction to end, or miss its changes. Other tasks may read.
-    static func check(_ client: DqliteClient, onlyReads: Bool) throws(DqliteError) {
-        let isInside = self.current.contains { open in
-            open.client.board === client.board
-                && open.client.configuration.database.hasSameBytes(as: client.configuration.database)
-                && !open.state.hasFinished
-                && (!onlyReads || open.task == ReaderTask.current)
-        }
-        guard isInside else { return }
-        throw DqliteError(
-            .transactionInProgress,
-            reason: "the closure of a transaction uses the client itself, which would wait for the transaction; use "
-                + "the closure's parameter instead")
-    }
-}

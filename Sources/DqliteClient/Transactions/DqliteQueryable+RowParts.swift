@@ -25,6 +25,7 @@ extension DqliteQueryable {
                 columns = result.columns
                 rows += try await result.collect()
             }
+            try await transaction.setChanges(rows.count, options, file, line)
             guard let columns else { preconditionFailure("an INSERT with a row has a part") }
             return (columns, rows)
         }
@@ -87,15 +88,34 @@ extension DqliteTransaction {
     ) async throws(DqliteError) -> DqliteExecuteResult {
         var total = DqliteExecuteResult(lastInsertRowID: 0, changes: 0)
         var iterator = parts.makeIterator()
+        var count: Int = 0
         while true {
             // Send some statements before building the next ones, so that not all rows are in memory twice.
             var queries: [DqliteQuery] = []
             while queries.count < 16, let query = iterator.next() { queries.append(query) }
-            guard !queries.isEmpty else { return total }
+            if queries.isEmpty { break }
+            count += queries.count
             for result in try await self.pipeline(queries, options: options, file: file, line: line) {
                 total.lastInsertRowID = result.lastInsertRowID
                 total.changes += result.changes
             }
+        }
+        if count > 1 { try await self.setChanges(total.changes, options, file, line) }
+        return total
+    }
+
+    /// Makes the SQL function `changes` count all parts of an INSERT. The dqlite encoding has no request for that.
+    fileprivate func setChanges(
+        _ changes: Int, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) {
+        guard self.connection.link.encoding == .protobuf else { return }
+        let counts = DqliteQuery(unsafeSQL: "VALUES (last_insert_rowid()), (total_changes())", isReadOnly: true)
+        let values: [Int64] = try await self.values(counts, as: Int64.self, options: options, file: file, line: line)
+            .collect()
+        let state = SessionState(lastInsertRowID: values[0], changes: Int64(changes), totalChanges: values[1])
+        _ = try await self.connection.run(nil, counts, in: self, options, file, line) {
+            requester async throws(DqliteError) in
+            try await requester.call(ResumeSessionRequest(state: state), options: options)
         }
     }
 }

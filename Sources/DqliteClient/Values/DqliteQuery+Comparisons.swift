@@ -21,7 +21,7 @@ extension DqliteQuery {
         let meanings = numbers.map { ($0, SQLParameter(.numberAsText)) } + types.map { ($0.index, $0.type.parameter) }
         let outline = SQLOutline(self.sql)
         guard meanings.contains(where: { outline.mayMatter($0.1) }) else { return nil }
-        let adapted = AdaptedSQL(self.sql, parameters: Dictionary(meanings) { $1 })
+        let adapted = AdaptedSQL(self.sql, parameters: Dictionary(meanings) { $1 }, adaptsOrder: true)
         // The request reports a wrong number of values.
         guard values.count == adapted.valueCount else { return nil }
         if let problem = adapted.problem { throw DqliteError(.invalidQuery, reason: problem) }

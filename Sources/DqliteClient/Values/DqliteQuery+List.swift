@@ -19,9 +19,7 @@ extension DqliteQuery {
     /// reuse the compiled statement. In a list with REAL values, BLOBs, or text that contains NUL, each value is a
     /// parameter, and SQLite allows 32,766 parameters in a statement.
     ///
-    /// Two kinds of long lists become a single parameter at the cost of exactness. Beyond 16,000 parameters, SQLite
-    /// parses REAL values from text, and some of its versions round them. Beyond 255 parameters, SQLite rounds integers
-    /// above 2⁵³ if it compares them with a REAL column.
+    /// Beyond 255 parameters, SQLite rounds the integers above 2⁵³ in a list if it compares them with a REAL column.
     public mutating func append(list: some Sequence<some DqliteEncodable>) {
         let placeholders = self.bindings.bind(list: list)
         self.sql += ListPosition.inParentheses.sql(placeholders: placeholders)
@@ -142,8 +140,8 @@ extension DqliteValue {
         // SQLite's JSON cannot contain these values.
         case .blob: .max
         case .text(let text) where text.utf8.contains(0): .max
-        // SQLite 3.45 parses some numbers inexactly. Leave half of SQLite's limit for the rest of the statement.
-        case .real: 16_000
+        // SQLite 3.45 parses some numbers inexactly.
+        case .real: .max
         // For a comparison with a REAL column, SQLite rounds the integers of a subquery, but not those of a list. This
         // rarely matters, so stay within the limit of old versions of C dqlite.
         case .integer(let value): Double(exactly: value) == nil ? 255 : 0

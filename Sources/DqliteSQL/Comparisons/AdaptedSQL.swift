@@ -104,10 +104,12 @@ package struct AdaptedSQL {
     /// The indexes of the decimals in row values that stay less or greater than text as in ORDER BY.
     package let orderedAsText: Set<Int>
 
-    /// - Parameter parameters: The meanings of some values, by index.
-    package init(_ sql: String, parameters: [Int: SQLParameter]) {
+    /// - Parameters:
+    ///   - parameters: The meanings of some values, by index.
+    ///   - adaptsOrder: Whether to apply ``DecimalOrder``, for a caller that does not know the types of the columns.
+    package init(_ sql: String, parameters: [Int: SQLParameter], adaptsOrder: Bool = false) {
         let (tokens, valueCount) = SQLText.withBytes(of: sql, ExpressionToken.all)
-        var parser = ComparisonParser(tokens, parameters)
+        var parser = ComparisonParser(tokens, parameters, adaptsOrder: adaptsOrder)
         let pieces = parser.parse().pieces
         self.pieces = parser.rules.hasChanged ? pieces.flatMap(\.flattened) : nil
         self.problem = parser.rules.problem

@@ -27,6 +27,7 @@ struct ComparisonParser {
             all and as between by collate delete distinct else escape except in insert intersect into is isnull join \
             notnull or then union update using when with
             """))
+    private static let orderWords: Set<String> = words("asc desc nulls first last")
     /// The functions whose result is one of their arguments, or a part of one.
     private static let selectingFunctions = words("coalesce ifnull iif json_each")
     static let numericFunctions = words(
@@ -48,8 +49,12 @@ struct ComparisonParser {
     /// The names for the columns of the common table whose query is next.
     private var columnNames: [String]?
     private(set) var rules = ComparisonRules()
+    private let adaptsOrder: Bool
+    /// What the innermost query has compared so far.
+    private var order = DecimalOrder()
 
-    init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter]) {
+    init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter], adaptsOrder: Bool) {
+        self.adaptsOrder = adaptsOrder
         self.tokens = tokens
         self.types = types
         self.tables = JSONTables(tokens, isName: Self.isName)
@@ -63,6 +68,7 @@ struct ComparisonParser {
         // A name can occur before its definition.
         self.position = 0
         self.rules = ComparisonRules()
+        self.order = DecimalOrder()
         return self.contents(isNested: false).whole
     }
 
@@ -132,10 +138,15 @@ struct ComparisonParser {
         var (group, clause) = (Group(), "")
         // The separator before the next item, if that is a result column.
         var separator: String?
+        let outerOrder: DecimalOrder = self.order
+        // The ORDER BY of a compound query can only name its result columns.
+        var maySort: Bool = self.adaptsOrder
+        defer { if group.isQuery { self.order = outerOrder } }
         while self.token != nil, !isNested || self.peek() != ")" {
             let (start, key) = (self.position, self.peek())
-            let item = self.expression()
+            var item = self.expression()
             guard self.position == start else {
+                if clause == "order", maySort, group.isQuery || !isNested { item = self.term(item, from: start) }
                 group.whole.append(item, isResult: !group.isQuery || separator == "select" || item.name == "json_each")
                 if separator.take() != nil { group.columns.append(item) }
                 if isNested { group.items.append(item) }
@@ -153,6 +164,8 @@ struct ComparisonParser {
                 separator = clause == "select" && (key == "select" || key == ",") ? key : nil
             }
             if key == "union" { group.isCompound = true }
+            if key == "select" || key == ";" { self.order = DecimalOrder() }
+            if ["union", "intersect", "except", ";"].contains(key) { maySort = self.adaptsOrder && key == ";" }
             if clause == "set", key == "set" || key == "," {
                 // This `=` is an assignment.
                 group.whole.append(self.operand())
@@ -162,12 +175,20 @@ struct ComparisonParser {
         return group
     }
 
+    /// Returns a term of ORDER BY that sorts a column with decimals by number, and any other item unchanged.
+    private func term(_ item: SQLExpression, from start: Int) -> SQLExpression {
+        // A plain name has one piece. After COLLATE or `+`, the program has chosen the order.
+        guard item.pieces.count == 1, ["by", ","].contains(self.tokens[start - 1].key) else { return item }
+        let modifiers: [String] = (0..<3).map(self.peek).prefix { Self.orderWords.contains($0) }
+        return self.order.terms(for: item, modifiers: modifiers) ?? item
+    }
+
     private mutating func noteAlias(of item: SQLExpression) {
         let index = self.position + (self.peek() == "as" ? 1 : 0)
-        guard ![.column, .settled, .cast].contains(item.kind), index > self.position || self.isAtName,
-            index < self.tokens.count
-        else { return }
+        guard index > self.position || self.isAtName, index < self.tokens.count else { return }
         let name = self.tokens[index].key
+        self.order.aliases.insert(name)
+        guard ![.column, .settled, .cast].contains(item.kind) else { return }
         if self.aliases[name] != .json { self.aliases[name] = item.kind == .json ? .json : .unknown }
     }
 
@@ -208,6 +229,7 @@ struct ComparisonParser {
             }
             let (operation, sign) = (self.peek(), self.take())
             let right = operation == "collate" ? self.take() : self.expression(above: precedence)
+            if precedence == 5 { self.order.note(left, right) }
             if precedence == 5, let changed = self.rules.order(left, operation, right) {
                 left = changed
                 continue
@@ -239,6 +261,7 @@ struct ComparisonParser {
             guard self.take("and", into: &whole) else { return whole }
             let upper = self.expression(above: 4)
             whole.append(upper)
+            for bound in [lower, upper] { self.order.note(left, bound) }
             return self.rules.between(left, lower, upper, isNegated: isNegated) ?? whole
         case "in":
             guard self.peek() == "(" else { return whole }
@@ -279,6 +302,7 @@ struct ComparisonParser {
             whole.append(operand, isResult: token.key == "+")
             whole.kind = token.key != "+" ? .number : operand.kind == .column ? .unknown : operand.kind
             (whole.isSimple, whole.name) = token.key == "+" ? (operand.isSimple, operand.name) : (false, nil)
+            whole.table = operand.table
             return whole
         case (_, "("):
             var group = self.group()
@@ -287,6 +311,7 @@ struct ComparisonParser {
                 group.whole.kind = group.items[0].kind
                 group.whole.isSimple = group.items[0].isSimple
                 group.whole.name = group.items[0].name
+                group.whole.table = group.items[0].table
             } else {
                 group.whole.become(.settled)
                 group.whole.items = group.items
@@ -311,6 +336,7 @@ struct ComparisonParser {
         whole.kind = self.aliases[name.key] ?? .column
         whole.isSimple = true
         whole.name = name.key
+        whole.table = parts.last?.key
         guard name.key == "value", let index = self.tables.source(at: self.position - 1, qualifier: parts.last?.key),
             let type = self.types[index], type.shape == .array, type.meaning != .day
         else { return whole }

@@ -27,6 +27,8 @@ struct SQLExpression: ExpressibleByStringInterpolation {
     var isSimple = false
     /// The name in lowercase, without its table, if the expression is one.
     var name: String?
+    /// The table before the name in lowercase, if it has one.
+    var table: String?
     var parameters: [Parameter] = []
     /// The elements of arrays that can be the value of the whole expression, with the SQL for their stored forms.
     var elements: [(piece: Int, array: Int, stored: Piece)] = []

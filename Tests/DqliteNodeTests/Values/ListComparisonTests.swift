@@ -111,7 +111,7 @@ struct ListComparisonTests {
                 DqliteValue.blob(ByteBuffer(bytes: $0 < 4 ? [UInt8($0)] : Array("\($0)".utf8)))
             }
             let integers = (2..<50_000).map(DqliteValue.integer)
-            let reals = (1..<50_000).map { DqliteValue.real(Double($0) + 0.5) }
+            let reals = (1..<20_000).map { DqliteValue.real(Double($0) + 0.5) }
             for (column, list) in [("id", integers), ("t", integers), ("r", reals), ("b", blobs)] {
                 let start = "SELECT id FROM v WHERE \(column) IN"
                 for query in Self.spellings("EXPLAIN QUERY PLAN " + start, Array(list.prefix(2)), "") {
@@ -121,6 +121,19 @@ struct ListComparisonTests {
                 let query: DqliteQuery = "\(unescaped: start) (\(list: list)) ORDER BY id"
                 #expect(try await client.values(query, as: Int.self).collect() == [2, 3])
             }
+        }
+    }
+
+    /// Some versions of SQLite round the REAL values that they parse, so the client never sends one as text.
+    @Test func listOfRealsIsExactOrFails() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in
+            let reals = (0..<32_767).map { Double($0) + 0.1 }
+            let fitting: DqliteQuery = "SELECT 1 IN \(list: reals.dropLast())"
+            #expect(fitting.bindings.count == 32_766)
+            let error = await #expect(throws: DqliteError.self) {
+                _ = try await client.query("SELECT 1 IN \(list: reals)")
+            }
+            #expect(error?.server?.message.contains("too many SQL variables") == true)
         }
     }
 
