@@ -44,6 +44,7 @@ import Testing
         (":exec", "UPDATE t SET expires = expires + 3600", "-- accept: form"),
         (":exec", "DELETE FROM t WHERE ms < unixepoch()", "-- accept: form"),
         (":exec", "DELETE FROM t WHERE length(state) = '4'", "-- accept: comparison"),
+        (":many", "SELECT id FROM v WHERE due > 20", "-- accept: comparison"),
         (":exec", "-- param: o [UUID] json\nDELETE FROM t WHERE owner = :o ->> 0", "-- accept: comparison"),
         (":exec", "DELETE FROM t WHERE state <> 'opne'", "-- accept: enum"),
         (":exec", "DELETE FROM t WHERE price > 19.99", "-- accept: fraction"),

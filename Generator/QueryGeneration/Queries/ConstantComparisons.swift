@@ -111,12 +111,20 @@ struct ConstantComparisons {
             guard !isZero, !operands[side].hasOwnCollation, operands[side].value.classes.notNull == .text,
                 let column = operands[side].value.origin.column.map({ self.schema.columns[$0] }),
                 column.type.name == "Decimal", column.type.form ?? .standard == .standard,
-                self.isOrdered(column.name)
+                self.names(of: column).contains(where: self.isOrdered)
             else { continue }
             return "SQLite compares a Decimal\(names[side]) with another value\(names[other]) as text, so 10 is less "
                 + "than 9; pass a parameter, write CAST(\(column.name) AS NUMERIC), or use DqliteMoney"
         }
         return nil
+    }
+
+    /// Returns the name of a column, and those that it can have in views, which report its declared type.
+    private func names(of column: Schema.Column) -> [String] {
+        let views: [Schema.Table] = self.schema.tables.filter { $0.isView && self.sql.firstName($0.name) != nil }
+        return [column.name]
+            + views.flatMap { self.schema.columns[$0.columns] }.filter { $0.declaredType == column.declaredType }.map(
+                \.name)
     }
 
     /// Returns `true` if a name stands beside `<`, `>`, or BETWEEN, and the other side is neither a parameter nor zero.
