@@ -30,7 +30,8 @@ struct EngineReaderTests {
             #expect(try session.query("SELECT b FROM t WHERE a = ?", [.integer(2)]).rows == [[.text("two")]])
             let prepared = try session.prepare("SELECT a FROM t WHERE b = ?").statementID
             #expect(try session.query(prepared, [.text("one")]).rows == [[.integer(1)]])
-            #expect(failure { try session.query(prepared) }?.code == 25, "the query used a parameter of the previous run")
+            #expect(
+                failure { try session.query(prepared) }?.code == 25, "the query used a parameter of the previous run")
         }
         #expect(self.idle(sessions[0]) == [2])
         for session in sessions { session.close() }
