@@ -58,6 +58,15 @@ import Testing
         #expect(findings == (results[0] == results[1] ? [] : [true]), "\(results) \(messages)")
     }
 
+    @Test(arguments: [
+        ("SELECT id FROM t WHERE id IN (:ids) ORDER BY a", true), ("SELECT id FROM t WHERE id = :id ORDER BY a", false),
+        ("SELECT a FROM t WHERE id IN (:ids) ORDER BY k", false),
+    ])
+    func listOfKeysHasSeveralRows(_ sql: String, _ isReported: Bool) {
+        let messages = SampleSchema.generate(sql, settings: "type: MONEY_TEXT Decimal", schema: Self.schema).messages
+        #expect(messages.contains { $0.hasSuffix("\"-- accept: decimal\"") } == isReported, "\(messages)")
+    }
+
     /// The result of `coalesce` has no collation.
     @Test(arguments: [
         ("SELECT max(a) FROM t GROUP BY b ORDER BY 1", false), ("SELECT max(a, '1') FROM t", false),

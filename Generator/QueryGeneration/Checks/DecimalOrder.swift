@@ -104,6 +104,11 @@ struct DecimalOrder {
             } else if sql.isWord(token, "INDEXED"), sql.isWord(token + 1, "BY") {
                 // The copy lacks the index.
                 texts.replaceSubrange(token...token + 2, with: ["", "", ""])
+            } else if sql.isWord(token, "IN"), sql.isSymbol(token + 1, "("), sql.isParameter(token + 2),
+                sql.isSymbol(token + 3, ")")
+            {
+                // A list can have more values. With only one key, SQLite would know that there is nothing to sort.
+                texts[token + 2] += ", " + sql.text(token + 2)
             }
         }
         return sql.text { texts[$0] }
