@@ -67,6 +67,16 @@ import Testing
         #expect(messages.contains { $0.hasSuffix("\"-- accept: decimal\"") } == isReported, "\(messages)")
     }
 
+    @Test(arguments: [
+        ("SELECT max(a) AS x FROM t", true), ("SELECT a AS x FROM t ORDER BY a", true),
+        ("SELECT a AS x FROM t ORDER BY b", false), ("SELECT max(k) AS x FROM t", false),
+    ])
+    func annotationShowsDecimals(_ sql: String, _ isReported: Bool) {
+        let schema = "CREATE TABLE t (a TEXT, b TEXT, k INTEGER)"
+        let messages = SampleSchema.generate("-- column: x Decimal?\n" + sql, schema: schema).messages
+        #expect(messages.contains { $0.hasSuffix("\"-- accept: decimal\"") } == isReported, "\(messages)")
+    }
+
     /// The result of `coalesce` has no collation.
     @Test(arguments: [
         ("SELECT max(a) FROM t GROUP BY b ORDER BY 1", false), ("SELECT max(a, '1') FROM t", false),

@@ -11,9 +11,7 @@ struct DecimalOrder {
     private let original: Database
     private let marked: Catalog
 
-    /// Returns `nil` if no column stores a `Decimal` as text.
-    init?(_ source: Catalog, _ settings: Configuration?) throws(SQLError) {
-        guard source.schema.columns.contains(where: Self.isDecimalText) else { return nil }
+    init(_ source: Catalog, _ settings: Configuration?) throws(SQLError) {
         let copy: Catalog = try source.withoutIndexes(keepsUnique: true, settings)
         copy.database.declareCollation(Self.mark)
         copy.database.declareFunction(Self.mark, argumentCount: 1)
@@ -35,18 +33,24 @@ struct DecimalOrder {
         let marked: String = Self.withMarks(sql)
         let fields: [Relation.Field] = function.parameters.map { ConstantComparisons.field($0.type) }
         var ordered: [Schema.Column] = []
+        var annotated: [String] = []
         if let flow = self.marked.database.analysisWithoutChecks(of: marked, schema)?.flow(parameters: fields) {
             let values: [Value] =
                 flow.keys.filter { $0.collation == Self.mark }.map(\.value)
                 + flow.calculations.filter { flow.operation($0) == Self.mark }.flatMap(flow.operands(of:))
             ordered = flow.leaves(of: values.flatMap(\.sortedSources)) { Self.passing.contains(flow.operation($0)) }
                 .compactMap(\.column).map { schema.columns[$0] }
+            let results: [Source] = zip(function.columns, flow.results).filter { Self.isAnnotated($0.0) }
+                .flatMap { $0.1.sortedSources }
+            let returning: Set<String> = Self.passing.union(["min", "max", Self.mark])
+            annotated = flow.leaves(of: results) { returning.contains(flow.operation($0)) }
+                .compactMap(\.column).map { schema.columns[$0].fullName }
         } else if marked.contains(Self.mark) {
             // Without the data flow, the statement can order any column that it names.
             ordered = schema.columns.filter { sql.firstName($0.name) != nil && sql.firstName($0.table) != nil }
         }
-        guard let column = ordered.first(where: { Self.isDecimalText($0) && !self.usesCollation(of: $0, in: text) })
-        else { return nil }
+        ordered = ordered.filter { Self.isDecimalText($0) || (annotated.contains($0.fullName) && Self.keepsText($0)) }
+        guard let column = ordered.first(where: { !self.usesCollation(of: $0, in: text) }) else { return nil }
         return Mistake(
             query.sql.offset(query.sql.firstName(column.name) ?? 0),
             "SQLite orders a Decimal (\(column.fullName)) as text here, so 10 is less than 9; use DqliteMoney or a "
@@ -54,9 +58,18 @@ struct DecimalOrder {
     }
 
     /// Returns `true` for a column of decimals whose affinity does not turn them into numbers.
-    private static func isDecimalText(_ column: Schema.Column) -> Bool {
+    static func isDecimalText(_ column: Schema.Column) -> Bool {
         guard column.type.name == "Decimal", column.type.form ?? .standard == .standard else { return false }
-        return !column.type.classes.intersects(.number) || ["", "ANY"].contains(column.declaredType.uppercased())
+        return Self.keepsText(column)
+    }
+
+    /// Returns `true` for a result whose annotation says that the columns from which it comes contain decimals.
+    static func isAnnotated(_ result: QueryFunction.Column) -> Bool {
+        result.isAnnotated && result.type.name == "Decimal" && result.type.form == nil
+    }
+
+    private static func keepsText(_ column: Schema.Column) -> Bool {
+        !column.type.classes.intersects(.number) || ["", "ANY"].contains(column.declaredType.uppercased())
     }
 
     private static func isOwn(collation: String?) -> Bool {

@@ -5,7 +5,9 @@ struct QueryAnalyzer {
     /// The same without any index, and with only the unique ones.
     let plain: [Catalog]
     private let columnChecks: ColumnChecks
+    /// This is `nil` if no column stores a `Decimal` as text.
     private var decimals: DecimalOrder?
+    private var settings: Configuration?
 
     var schema: Schema { self.indexed.schema }
 
@@ -16,7 +18,10 @@ struct QueryAnalyzer {
             try indexed.withoutIndexes(keepsUnique: keeps, settings)
         }
         self.init(indexed, plain: plain)
-        self.decimals = try DecimalOrder(indexed, settings)
+        self.settings = settings
+        if schema.columns.contains(where: DecimalOrder.isDecimalText) {
+            self.decimals = try DecimalOrder(indexed, settings)
+        }
     }
 
     init(_ indexed: Catalog, plain: [Catalog]) {
@@ -48,7 +53,7 @@ struct QueryAnalyzer {
         for (kind, finding) in forms.findings { diagnostics.finding(kind, in: query, finding.offset, finding.message) }
         // The checks of orders and forms would describe a reported comparison again.
         let isReported: Bool = comparison != nil && !query.accepted.contains(.comparison)
-        if !isReported, let order = self.decimals?.finding(in: function, of: query) ?? forms.textOrder {
+        if !isReported, let order = self.textOrder(in: function, of: query) ?? forms.textOrder {
             diagnostics.finding(.decimal, in: query, order.offset, order.message)
         }
         let traced = try TracedStatement(function, of: query, in: plain)
@@ -60,6 +65,15 @@ struct QueryAnalyzer {
         function.parts = try OptionalFilters.parts(of: function, query, in: self.indexed.database)
         if !query.allowsScan { try self.checkPlans(of: function, forms, inference, &diagnostics) }
         return (function, traced.flow)
+    }
+
+    /// Finds decimals that are sorted as text. An annotation can show them in a schema whose types do not.
+    private func textOrder(in function: QueryFunction, of query: Query) -> Mistake? {
+        var decimals: DecimalOrder? = self.decimals
+        if decimals == nil, function.columns.contains(where: DecimalOrder.isAnnotated) {
+            decimals = try? DecimalOrder(self.indexed, self.settings)
+        }
+        return decimals?.finding(in: function, of: query)
     }
 
     /// Warns if the statement is slow. One with optional filters is judged with each of them alone.
