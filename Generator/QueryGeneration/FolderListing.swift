@@ -82,7 +82,8 @@ struct FolderListing {
         }
         guard Self.isFolder(folder) else { return self.skip(folder, "it is not a folder") }
         let isMigration = kind.lowercased() == "migrations"
-        for name in try Self.names(in: folder) {
+        let names: [String] = try Self.names(in: folder)
+        for name in names {
             let (path, lowercased) = ("\(folder)/\(name)", name.lowercased())
             if Self.isFolder(path) {
                 if !name.hasPrefix(".") { try self.add(path, kind: kind, subfolders: subfolders + [name]) }
@@ -98,7 +99,9 @@ struct FolderListing {
             } else if isMigration, subfolders == ["meta"], name == "_journal.json" {
                 self.journal = Entry(path: path)
             } else if lowercased.hasSuffix(".sql.txt") || (isMigration && subfolders.isEmpty && Self.hasNumber(name)) {
-                self.skip(path, "its name does not end with .sql", isMigration: isMigration)
+                // Editors and Git leave copies such as `0002_fill.sql~` beside a migration that does run.
+                let isCopy: Bool = names.contains { Self.isSQL($0) && name.hasPrefix($0) }
+                self.skip(path, "its name does not end with .sql", isMigration: isMigration && !isCopy)
             } else if !isMigration {
                 continue
             }
