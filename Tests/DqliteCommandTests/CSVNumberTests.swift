@@ -58,6 +58,16 @@ struct CSVNumberTests {
         }
     }
 
+    @Test func affinityOfAnotherTypeMisreadsNoThousands() async throws {
+        try await Node.with { node in
+            let table = CSVTable.amounts(node, "LONG")
+            try await table.expect("name;n\na;1.200\nb;01.02\n", failsIn: 2, "ambiguous")
+            try await table.expect("name;n\na;1.200\nb;x\n", "--decimal-comma", stores: "('a', 1200), ('b', 'x')")
+            try await table.expect("name,n\na,1.200\nb,\n", stores: "('a', 1.2), ('b', '')")
+            try await CSVTable.amounts(node, "VARCHAR(9)").expect("name;n\na;1.200\n", stores: "('a', '1.200')")
+        }
+    }
+
     @Test(arguments: ["NaN", "12 kg", "1.2.3", "1,23,4", "1 2", "0x10", "1e", "-", ".", "5,", "1.234,567.8", "0.123,4"])
     func textIsNoNumber(text: String) { #expect(!CSVNotation.isNumber(text)) }
 

@@ -15,13 +15,18 @@ struct CSVLayout {
 
         let name: String
         let kind: Kind
+        /// Whether SQLite turns text that looks like a number into one, also for a type such as `LONG` or `DATE`.
+        let hasNumericAffinity: Bool
         /// The index of its cell in a row.
         var cell: Int
 
         init(name: String, type: String, cell: Int) {
-            let words: [Substring] = type.uppercased().split { !$0.isLetter }
+            let declared: String = type.uppercased()
+            let words: [Substring] = declared.split { !$0.isLetter }
+            let keepsText: Bool = ["CHAR", "CLOB", "TEXT", "BLOB"].contains { declared.contains($0) }
             self.name = name
             self.kind = Self.kinds.first { !$0.words.isDisjoint(with: words) }?.kind ?? .text
+            self.hasNumericAffinity = declared.contains("INT") || !(keepsText || declared.isEmpty || declared == "ANY")
             self.cell = cell
         }
     }

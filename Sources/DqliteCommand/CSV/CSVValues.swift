@@ -33,13 +33,15 @@ struct CSVValues {
     /// Looks for the first number that fits only one notation.
     mutating func learn(from rows: [CSVRow]) throws(ScriptFailure) {
         guard self.notation == nil else { return }
-        let columns: [CSVLayout.Column] = self.layout.columns.filter { $0.kind != .text }
+        let columns: [CSVLayout.Column] = self.layout.columns.filter { $0.kind != .text || $0.hasNumericAffinity }
         for row in rows {
             for column in columns where column.cell < row.cells.count {
                 // A final point can also make an ordinal number.
                 guard let text = self.text(of: row.cells[column.cell]), text.utf8.last != UInt8(ascii: "."),
                     text.utf8.contains(where: { $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: ",") })
                 else { continue }
+                // Other text says nothing about the notation: `01.02` can be a date, and `1,2` a point.
+                if column.kind == .text, !Self.isAmbiguousWithPoint(text) { continue }
                 switch (CSVNotation.point.number(text), CSVNotation.comma.number(text)) {
                 case (nil, nil): break
                 case (_?, nil): return try self.settle(.point, by: text, in: row)
@@ -47,7 +49,7 @@ struct CSVValues {
                 case (let point?, let comma?):
                     // Programs that separate cells with commas write decimal points, but no fractions for integers.
                     let isAssumed: Bool =
-                        self.isCommaSeparated && column.kind == .number && !text.utf8.contains(UInt8(ascii: ","))
+                        self.isCommaSeparated && column.kind != .integer && !text.utf8.contains(UInt8(ascii: ","))
                     guard (isAssumed ? self.assumption : self.doubt) == nil else { continue }
                     let failure = ScriptFailure(
                         "\(Self.shown(text)) in the column \(column.name) is ambiguous; add --decimal-point for "
@@ -90,7 +92,11 @@ struct CSVValues {
     private func value(in row: CSVRow, for column: CSVLayout.Column) throws(ScriptFailure) -> DqliteValue {
         let cell: CSVRow.Cell = row.cells[column.cell]
         guard let text = self.text(of: cell) else { return .null }
-        if column.kind == .text { return .text(text) }
+        if column.kind == .text {
+            guard self.notation == .comma, column.hasNumericAffinity, Self.isAmbiguousWithPoint(text) else {
+                return .text(text)
+            }
+        }
         if cell.isBlank { return .null }
         let notation: CSVNotation = self.notation ?? .point
         if let number = notation.number(text) { return .text(number) }
@@ -99,6 +105,12 @@ struct CSVValues {
             ? "is not a number; correct it, or add --null with this text if it stands for a missing value"
             : "is not a number with a decimal \(notation), although \(self.reason); use one notation in the whole file"
         throw ScriptFailure("\(Self.shown(text)) in the column \(column.name) \(problem)", at: "line \(row.line)")
+    }
+
+    /// Returns `true` for text such as `1.200`, which SQLite's affinity reads with a decimal point in any file.
+    private static func isAmbiguousWithPoint(_ text: String) -> Bool {
+        text.utf8.contains(UInt8(ascii: ".")) && CSVNotation.point.number(text) != nil
+            && CSVNotation.comma.number(text) != nil
     }
 
     private static func shown(_ text: String) -> String { "\"\(text.prefix(40))\"" }
