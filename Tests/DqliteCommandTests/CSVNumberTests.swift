@@ -55,6 +55,7 @@ struct CSVNumberTests {
             try await real.expect("name;n\n0.5;1.\na;1.200\n", failsIn: 3, "ambiguous")
             try await real.expect("name;n\na;1,5\nb;2.5\n", failsIn: 3, "line 2 has \"1,5\"")
             try await real.expect("name;n\na;1\nb;n/a\n", failsIn: 3, "is not a number")
+            try await integer.expect("name,n\na,2027-01-05\n", failsIn: 2, "import into a new table")
         }
     }
 

@@ -104,7 +104,12 @@ struct CSVValues {
             notation.other.number(text) == nil
             ? "is not a number; correct it, or add --null with this text if it stands for a missing value"
             : "is not a number with a decimal \(notation), although \(self.reason); use one notation in the whole file"
-        throw ScriptFailure("\(Self.shown(text)) in the column \(column.name) \(problem)", at: "line \(row.line)")
+        var failure = ScriptFailure(
+            "\(Self.shown(text)) in the column \(column.name) \(problem)", at: "line \(row.line)")
+        if !CSVNotation.isNumber(text) {
+            failure.notes.append("to store such text, import into a new table, and copy its rows with INSERT … SELECT")
+        }
+        throw failure
     }
 
     /// Returns `true` for text such as `1.200`, which SQLite's affinity reads with a decimal point in any file.
