@@ -222,6 +222,22 @@ var commitChecks = []check{
 			}
 		}
 	}},
+	{"a script that Query or Prepare refuses leaves no setting behind", func(t *T) {
+		const script = "PRAGMA foreign_keys = OFF; DELETE FROM shelf; PRAGMA foreign_keys = ON"
+		for _, call := range []string{"Query", "Prepare"} {
+			db := t.shelves()
+			var err error
+			if call == "Query" {
+				_, err = db.Query(script)
+			} else {
+				_, err = db.Prepare(script)
+			}
+			t.fails(call, err, 1, "nonempty statement tail")
+			t.exec(db, "DELETE FROM shelf")
+			equal(t, call+": jars", t.scalar(db, "SELECT count(*) FROM jar"), int64(0))
+			db.Close()
+		}
+	}},
 }
 
 const rebuildShelves = `

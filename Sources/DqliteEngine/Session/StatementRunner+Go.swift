@@ -9,10 +9,11 @@ extension StatementRunner {
         return self.stateChanges > 0 || writer.connection.authorizer.hasChangedMoreThanKeys || !writer.sessionHasKeys
     }
 
-    /// Call this before compiling a statement, because a PRAGMA takes effect then, even below EXPLAIN.
+    /// Call this before compiling a statement, because a PRAGMA takes effect then, even below EXPLAIN. A query
+    /// or a Prepare therefore has its effect before it fails for a second statement.
     func keepSettingsInGo(before sql: UnsafeRawBufferPointer) {
         let execution = self.running
-        guard execution.kind == .execSQL, execution.earlierSettings == nil, let writer = self.overlay,
+        guard execution.run.view == .overlay, execution.earlierSettings == nil, let writer = self.overlay,
             SQLText.begins(sql, with: "PRAGMA") || SQLText.begins(sql, with: "EXPLAIN")
         else { return }
         execution.earlierSettings = SessionSettings(of: self, with: writer)
