@@ -78,7 +78,9 @@ struct DropLedger {
         let words: [String] = Self.words(of: statement)
         let (named, isDefinition): (Set<String>, Bool) = (Set(words), statement.traits.contains(.isDefinition))
         let storesRows: Bool = !isDefinition || words.first == "create" && words.prefix(3).contains("table")
-        let query: Int? = words.firstIndex { $0 == "select" || $0 == "from" && words.first == "update" }
+        // An UPDATE also reads its own table, and names each column that it stores.
+        let query: ArraySlice<String> =
+            words.first == "update" ? ArraySlice(words.filter { $0 != "*" }) : words.drop { $0 != "select" }
         let changes: Int64 = connection.counts.total
         var remaining: [Loss] = []
         for var loss in self.losses {
@@ -93,7 +95,7 @@ struct DropLedger {
             }
             if isNamed { loss.wasNamed = true }
             if isNamed, isDefinition { loss.enoughChanges = 0 }
-            if isNamed, storesRows, let query { loss.rows.follow(copyWith: words[query...]) }
+            if isNamed, storesRows { loss.rows.follow(copyWith: query) }
             remaining.append(loss)
         }
         self.losses = remaining

@@ -90,6 +90,7 @@ import Testing
         [rebuild, [newBook, "INSERT INTO b SELECT * FROM book"], replaceBook],
         [rebuild, ["CREATE TABLE b (id, writer)", "INSERT INTO b SELECT id, author FROM book"], replaceBook],
         [rebuild, ["CREATE TABLE b AS SELECT * FROM book", "DROP TABLE book"]],
+        [rebuild, ["ALTER TABLE book ADD writer", "UPDATE book SET writer = author", "ALTER TABLE book DROP author"]],
         [save, rebuild, ["SAVEPOINT s"], refill, ["DELETE FROM saved", "DELETE FROM book", "ROLLBACK TO s"]],
         [rebuild, ["PRAGMA foreign_keys = OFF"]],
         [["PRAGMA defer_foreign_keys = ON"], rebuild],
