@@ -67,22 +67,23 @@ struct RowsAtRisk {
                 allColumns: Set(layout.map { Self.folded($0[1].utf8) }), count: total, total: total)
             var hasCascade = false
             for key in try whole.keys(of: name, on: connection) where parents.contains(key.parent) {
-                let actions: [String] = [key.onDelete, key.onUpdate].filter { $0 != "NO ACTION" && $0 != "RESTRICT" }
-                guard !actions.isEmpty else { continue }
-                var rows: RowsAtRisk = whole
-                rows.parents = [key.parent]
-                rows.columns = key.columns
-                rows.areDeleted = key.onDelete == "CASCADE"
-                if !rows.areDeleted, actions.contains("SET DEFAULT") {
-                    rows.defaults = key.columns.map { column in
-                        Self.value(ofDefault: layout.first { Self.folded($0[1].utf8) == column }?[4] ?? "")
+                // Each action needs its own count, because SET NULL also changes the rows that SET DEFAULT would not.
+                for action in Set([key.onDelete, key.onUpdate]).subtracting(["NO ACTION", "RESTRICT"]).sorted() {
+                    var rows: RowsAtRisk = whole
+                    rows.parents = [key.parent]
+                    rows.columns = key.columns
+                    rows.areDeleted = key.onDelete == "CASCADE"
+                    if !rows.areDeleted, action == "SET DEFAULT" {
+                        rows.defaults = key.columns.map { column in
+                            Self.value(ofDefault: layout.first { Self.folded($0[1].utf8) == column }?[4] ?? "")
+                        }
                     }
+                    rows.count = try rows.referringRows(in: name, by: key.columns, on: connection)
+                    guard rows.count > 0 else { continue }
+                    all.append(rows)
+                    hasKey = true
+                    hasCascade = hasCascade || rows.areDeleted
                 }
-                rows.count = try rows.referringRows(in: name, by: key.columns, on: connection)
-                guard rows.count > 0 else { continue }
-                all.append(rows)
-                hasKey = true
-                hasCascade = hasCascade || rows.areDeleted
             }
             if deletes, !hasCascade, total > 0 { all.append(whole) }
         }

@@ -132,6 +132,18 @@ import Testing
         #expect(failure { try self.session(of: engine, "other", with: Self.schema() + steps) }?.refusesDrop == true)
     }
 
+    @Test func rowWithTheDefaultCountsIfTheActionSetsNull() throws {
+        let engine = try TestEngine()
+        let steps = [
+            "CREATE TABLE author (id INTEGER PRIMARY KEY)",
+            "CREATE TABLE book (author DEFAULT 1 REFERENCES author ON DELETE SET NULL ON UPDATE SET DEFAULT)",
+            "INSERT INTO author VALUES (1)", "INSERT INTO book VALUES (1)",
+        ]
+        let session = try self.session(of: engine, with: steps)
+        #expect(failure { try session.exec("DROP TABLE author") }?.refusesDrop == true)
+        #expect(try session.content() == PlainConnection.after(steps).content())
+    }
+
     @Test func dropThatChangesNoRowSucceeds() throws {
         let engine = try TestEngine()
         let orphans = ["PRAGMA foreign_keys = OFF", "UPDATE author SET id = id + 5", "PRAGMA foreign_keys = ON"]
