@@ -202,6 +202,14 @@ Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t 
 
 // MARK: sql.c
 
+// What SQL can leave in its session. The node reports only that a session has changed, and not what.
+struct dqlc_settings {
+    // Whether it has a PRAGMA, but no TEMP object, and no setting that statements depend on.
+    bool are_dispensable;
+    // Whether it has a setting that affects only speed and waiting.
+    bool has_hint;
+};
+
 struct dqlc_sql_traits {
     // Whether the text is a single SELECT or VALUES, with or without common tables.
     bool only_reads;
@@ -223,8 +231,7 @@ struct dqlc_sql_traits {
     bool is_script;
     // Whether it sets PRAGMA foreign_keys to anything but ON.
     bool turns_keys_off;
-    // Whether it has a PRAGMA for foreign keys, and nothing else that could leave a setting or a TEMP object.
-    bool sets_only_keys;
+    struct dqlc_settings settings;
     bool has_parameters;
 };
 
@@ -246,7 +253,8 @@ struct dqlc_call {
     // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
     bool may_commit, ends_transaction;
     // Traits of the SQL.
-    bool locks_without_rows, sets_only_keys;
+    bool locks_without_rows;
+    struct dqlc_settings settings;
     // Whether a part of the result has arrived.
     bool has_part;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
@@ -303,6 +311,8 @@ struct dqlc_renewal {
     Dqlite__SessionState state;
     // Whether the session may hold something that its setup does not restore.
     bool holds_more;
+    // Whether it has a setting that lasts, but does not prevent a renewal.
+    bool holds_hint;
     // Whether the session still has the counts of a lost attempt, instead of those of `state`.
     bool needs_counts;
     // Whether an earlier call may have turned foreign keys off, although the program has not asked for a session.

@@ -217,7 +217,7 @@ static int run_once(
     struct dqlc_transaction *transaction = &client->transaction;
     client->call.is_idempotent = traits.only_reads;
     client->call.ends_transaction = traits.ends_transaction;
-    client->call.sets_only_keys = traits.sets_only_keys;
+    client->call.settings = traits.settings;
     client->call.locks_without_rows = traits.locks_without_rows;
     client->call.expected = expected;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;

@@ -87,7 +87,8 @@ void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state)
     }
     if (state->version != renewal->state.version) {
         renewal->needs_keys = !is_requested(client);
-        if (is_requested(client) || !client->call.sets_only_keys) renewal->holds_more = true;
+        if (is_requested(client) || !client->call.settings.are_dispensable) renewal->holds_more = true;
+        renewal->holds_hint |= client->call.settings.has_hint;
     }
     renewal->state.version = state->version;
     renewal->state.last_insert_rowid = state->last_insert_rowid;
@@ -125,7 +126,7 @@ static int set_up(dqlite_client *client) {
     int status = run_setup(client);
     if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
-        renewal->holds_more = renewal->needs_keys = false;
+        renewal->holds_more = renewal->holds_hint = renewal->needs_keys = false;
         earlier.state.version = renewal->state.version;
         if (is_renewal) renewal->state = earlier.state;
         return status;
@@ -141,7 +142,10 @@ int dqlc_open_session(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (client->link->session == client->session) {
         if (renewal->needs_keys && !client->transaction.session) {
+            // This raises the version too, but leaves nothing that a new session would lack.
+            bool holds_more = renewal->holds_more;
             int status = run_first(client, "PRAGMA foreign_keys = ON");
+            renewal->holds_more = holds_more;
             if (status != DQLITE_CLIENT_OK) return status;
             renewal->needs_keys = false;
         }
@@ -179,7 +183,8 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct d
                 "statements that need it, or set DQLITE_CLIENT_SESSION");
         }
         // Unlike one that has had a setting, a new session can use the node's shared connections.
-        if (client->renewal.needs_keys && !client->renewal.holds_more) take_new_session(client);
+        const struct dqlc_renewal *renewal = &client->renewal;
+        if (renewal->needs_keys && !renewal->holds_more && !renewal->holds_hint) take_new_session(client);
     }
     request->wants_end = request->wants_session_state = true;
     // The client has begun such a transaction itself, and no statement may follow its end.

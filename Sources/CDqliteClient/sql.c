@@ -120,17 +120,19 @@ static bool is_name(const char *token, const char *word) {
     return *token && is_word(token + (strchr("'\"`[", *token) != NULL), word);
 }
 
-static bool is_one_of(const char *token, const char (*words)[20], size_t count) {
+static bool is_one_of(const char *token, const char (*words)[28], size_t count) {
     while (count > 0 && !is_name(token, words[count - 1])) count--;
     return count > 0;
 }
 
-// Finds what the text does to foreign keys. The node reports only that a session has changed, and not what.
 static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
-    static const char on[][20] = {"on", "1", "true", "yes"};
-    // The rebuild of a table often has these PRAGMAs, which change no setting.
-    static const char passing[][20] = {"foreign_key_check", "integrity_check", "quick_check", "user_version",
-                                       "application_id",    "journal_mode",    "synchronous", "optimize"};
+    static const char on[][28] = {"on", "1", "true", "yes"};
+    // A node has only these settings, apart from those for foreign keys and dumps. See PragmaPolicy.swift.
+    static const char hints[][28] = {"busy_timeout", "cache_size", "automatic_index", "analysis_limit"};
+    static const char needed[][28] = {"recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
+                                      "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
+                                      "cell_size_check",    "secure_delete",       "trusted_schema",
+                                      "data_version"};
     bool sets_more = false;
     for (const char *token = skip_blanks(sql), *next; *token; token = next) {
         next = next_token(token);
@@ -139,15 +141,12 @@ static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
         if (!is_word(token, "pragma")) continue;
         const char *name = *next_token(next) == '.' ? next_token(next_token(next)) : next, *sign = next_token(name);
         if (is_name(name, "foreign_keys") && (*sign == '=' || *sign == '(')) {
-            traits->sets_only_keys = true;
             if (!is_one_of(next_token(sign), on, sizeof on / sizeof *on)) traits->turns_keys_off = true;
-        } else if (is_name(name, "defer_foreign_keys")) {
-            traits->sets_only_keys = true;
-        } else if (!is_one_of(name, passing, sizeof passing / sizeof *passing)) {
-            sets_more = true;
         }
+        if (is_one_of(name, hints, sizeof hints / sizeof *hints)) traits->settings.has_hint = true;
+        if (is_one_of(name, needed, sizeof needed / sizeof *needed)) sets_more = true;
     }
-    if (sets_more) traits->sets_only_keys = false;
+    traits->settings.are_dispensable = !sets_more;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {

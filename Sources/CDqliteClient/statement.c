@@ -65,7 +65,7 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.
-static int count_parameters(dqlite_client *client, const char *sql, bool sets_only_keys, uint64_t *count) {
+static int count_parameters(dqlite_client *client, const char *sql, struct dqlc_settings settings, uint64_t *count) {
     Dqlite__PrepareRequest prepare = DQLITE__PREPARE_REQUEST__INIT;
     prepare.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
@@ -74,7 +74,7 @@ static int count_parameters(dqlite_client *client, const char *sql, bool sets_on
     request.prepare = &prepare;
     Dqlite__Response *response;
     // A PRAGMA can take effect while it is prepared.
-    struct dqlc_sql_traits traits = {.only_reads = true, .sets_only_keys = sets_only_keys};
+    struct dqlc_sql_traits traits = {.only_reads = true, .settings = settings};
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_STATEMENT, &response);
     bool keeps_session = client->transaction.session || dqlc_uses_session(client);
     if (!keeps_session) dqlc_close_session(client, request.session_id);
@@ -97,7 +97,7 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     uint64_t count = 0;
     struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
     int status = dqlc_enter(client);
-    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.sets_only_keys, &count);
+    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.settings, &count);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
     if (status != DQLITE_CLIENT_OK) return status;
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);

@@ -67,6 +67,33 @@ static void nothing_runs_without_the_state(dqlite_client *client) {
     }
 }
 
+static void usual_pragmas_allow_a_renewal(dqlite_client *client) {
+    const char *scripts[] = {
+        "PRAGMA journal_mode = WAL; PRAGMA cache_size = 100; CREATE TABLE IF NOT EXISTS t (x)",
+        "PRAGMA temp_store = MEMORY;" DUMP "PRAGMA table_info(t); PRAGMA wal_checkpoint",
+        DUMP "PRAGMA writable_schema = ON; PRAGMA writable_schema = OFF", ("PRAGMA busy_timeout = 1234;" DUMP)};
+    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
+        OK(dqlite_client_exec(client, scripts[index]));
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY));
+        OK(dqlite_client_commit(client));
+        check_keys(client);
+        if (index == 3) CHECK(integer(client, "PRAGMA busy_timeout") == 1234);
+        cut_connection();
+        check_keys(client);
+    }
+    const char *settings[] = {"recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
+                              "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
+                              "cell_size_check",    "secure_delete",       "trusted_schema"};
+    for (size_t index = 0; index < sizeof settings / sizeof *settings; index++) {
+        char sql[100];
+        snprintf(sql, sizeof sql, "PRAGMA cache_size = 100; PRAGMA %s = ON", settings[index]);
+        OK(dqlite_client_exec(client, sql));
+        cut_connection();
+        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        OK(dqlite_client_reset_session(client));
+    }
+}
+
 static void unknown_outcome_keeps_the_client_usable(dqlite_client *client) {
     // This receives all earlier responses.
     OK(dqlite_client_exec(client, "SELECT 1"));
@@ -117,6 +144,7 @@ void test_settings(const char *addresses) {
     RUN(foreign_keys_end_with_their_script, client);
     RUN(foreign_keys_end_with_their_transaction, client);
     RUN(nothing_runs_without_the_state, client);
+    RUN(usual_pragmas_allow_a_renewal, client);
     RUN(unknown_outcome_keeps_the_client_usable, client);
     RUN(lost_script_runs_once, client);
     RUN(busy_script_runs_again, client, addresses);

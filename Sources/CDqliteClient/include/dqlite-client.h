@@ -207,7 +207,8 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 //
 // By default, two things end with the call that has begun them outside a transaction. One is a transaction of its SQL,
 // which is rolled back. The other is PRAGMA foreign_keys = OFF, which does not count as a setting. A call fails if it
-// leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs.
+// leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs. The PRAGMAs busy_timeout,
+// cache_size, automatic_index, and analysis_limit do not count either. They last until the session renews itself.
 //
 // With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite instead. PRAGMA foreign_keys lasts, and
 // PRAGMA busy_timeout limits the wait for the write lock. SQL can begin and end transactions, and

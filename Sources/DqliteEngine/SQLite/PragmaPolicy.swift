@@ -93,7 +93,8 @@ enum PragmaPolicy {
         }
     }
 
-    /// The PRAGMAs that change only their own connection, and that may have any value.
+    /// The PRAGMAs that change only their own connection, and that may have any value. The C client has to know each of
+    /// them, in `scan_settings`.
     static let settings: Set<String> = [
         "foreign_keys", "defer_foreign_keys", "recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
         "query_only", "reverse_unordered_selects", "automatic_index", "analysis_limit", "legacy_alter_table",
