@@ -206,8 +206,10 @@ Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t 
 struct dqlc_settings {
     // Whether it has a PRAGMA, but no TEMP object, and no setting that statements depend on.
     bool are_dispensable;
-    // Whether it has a setting that affects only speed and waiting.
-    bool has_hint;
+    // Whether it has such a setting, and whether it has one that affects only speed and waiting.
+    bool has_needed, has_hint;
+    // Whether it has the word DROP.
+    bool may_drop;
 };
 
 struct dqlc_sql_traits {
@@ -284,6 +286,8 @@ struct dqlc_transaction {
     bool is_rolled_back, is_in_doubt;
     // Whether a request has failed, and the node has not said since then whether the transaction is open.
     bool misses_end;
+    // Whether dqlc_begin() has found nothing in the session that a new one would lack.
+    bool has_begun_empty;
     // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
     struct dqlc_error cause;
 };
@@ -313,6 +317,8 @@ struct dqlc_renewal {
     bool holds_more;
     // Whether it has a setting that lasts, but does not prevent a renewal.
     bool holds_hint;
+    // Whether it holds more than TEMP objects, and whether it may have dropped the last of those.
+    bool holds_setting, may_be_empty;
     // Whether the session still has the counts of a lost attempt, instead of those of `state`.
     bool needs_counts;
     // Whether an earlier call may have turned foreign keys off, although the program has not asked for a session.
@@ -507,6 +513,10 @@ bool dqlc_uses_session(const dqlite_client *client);
 bool dqlc_acts_like_sqlite(const dqlite_client *client);
 // Returns why the client cannot read outside of its session, or NULL if it can.
 const char *dqlc_tie_to_session(const dqlite_client *client);
+// Returns whether the session would still hold something that a new one lacks, if its transaction rolled back.
+bool dqlc_holds_more(const dqlite_client *client);
+// Lets the session renew itself again if the node finds no TEMP object in it. Call this after a successful call.
+void dqlc_check_temporary(dqlite_client *client);
 // Replaces the client's session with a new one.
 int dqlc_replace_session(dqlite_client *client);
 // Both return whether the session has ended. A lost session also cannot renew itself.

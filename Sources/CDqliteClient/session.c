@@ -74,8 +74,38 @@ bool dqlc_has_left_session(const dqlite_client *client) {
            (!client->link || client->link->session != client->session);
 }
 
+static bool holds_only_temporary(const dqlite_client *client) {
+    return !is_requested(client) && client->renewal.holds_more && !client->renewal.holds_setting;
+}
+
+bool dqlc_holds_more(const dqlite_client *client) {
+    bool is_undone = client->transaction.has_begun_empty && !client->transaction.is_in_doubt;
+    return client->renewal.holds_more && !(is_undone && holds_only_temporary(client));
+}
+
 bool dqlc_has_lost_session(const dqlite_client *client) {
-    return dqlc_has_left_session(client) && (!renews_itself(client) || client->renewal.holds_more);
+    return dqlc_has_left_session(client) && (!renews_itself(client) || dqlc_holds_more(client));
+}
+
+void dqlc_check_temporary(dqlite_client *client) {
+    if (!client->renewal.may_be_empty || client->transaction.session || !holds_only_temporary(client)) return;
+    client->renewal.may_be_empty = false;
+    Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
+    query.sql = "SELECT 1 FROM temp.sqlite_master LIMIT 1";
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
+    request.query_sql = &query;
+    // The program's call has succeeded, whatever happens to this query.
+    struct dqlc_error error = client->error;
+    client->call = (struct dqlc_call){
+        .deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS], .ignores_interrupts = true};
+    struct dqlc_sql_traits traits = {.only_reads = true};
+    Dqlite__Response *response;
+    if (dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &response) == DQLITE_CLIENT_OK) {
+        client->renewal.holds_more = response->rows->n_values > 0 || response->rows->more;
+        dqlc_response_free(response);
+    }
+    client->error = error;
 }
 
 void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state) {
@@ -89,6 +119,8 @@ void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state)
         renewal->needs_keys = !is_requested(client);
         if (is_requested(client) || !client->call.settings.are_dispensable) renewal->holds_more = true;
         renewal->holds_hint |= client->call.settings.has_hint;
+        renewal->holds_setting |= client->call.settings.has_needed;
+        renewal->may_be_empty |= client->call.settings.may_drop;
     }
     renewal->state.version = state->version;
     renewal->state.last_insert_rowid = state->last_insert_rowid;
@@ -126,7 +158,8 @@ static int set_up(dqlite_client *client) {
     int status = run_setup(client);
     if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
-        renewal->holds_more = renewal->holds_hint = renewal->needs_keys = false;
+        renewal->holds_more = renewal->holds_hint = renewal->holds_setting = false;
+        renewal->may_be_empty = renewal->needs_keys = false;
         earlier.state.version = renewal->state.version;
         if (is_renewal) renewal->state = earlier.state;
         return status;

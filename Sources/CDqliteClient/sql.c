@@ -133,20 +133,20 @@ static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
                                       "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
                                       "cell_size_check",    "secure_delete",       "trusted_schema",
                                       "data_version"};
-    bool sets_more = false;
+    bool has_temporary = false;
     for (const char *token = skip_blanks(sql), *next; *token; token = next) {
         next = next_token(token);
-        if (is_word(token, "create") && (is_word(next, "temp") || is_word(next, "temporary"))) sets_more = true;
-        if (*next == '.' && is_name(token, "temp")) sets_more = true;
+        if (is_word(token, "create") && (is_word(next, "temp") || is_word(next, "temporary"))) has_temporary = true;
+        if (*next == '.' && is_name(token, "temp")) has_temporary = true;
         if (!is_word(token, "pragma")) continue;
         const char *name = *next_token(next) == '.' ? next_token(next_token(next)) : next, *sign = next_token(name);
         if (is_name(name, "foreign_keys") && (*sign == '=' || *sign == '(')) {
             if (!is_one_of(next_token(sign), on, sizeof on / sizeof *on)) traits->turns_keys_off = true;
         }
         if (is_one_of(name, hints, sizeof hints / sizeof *hints)) traits->settings.has_hint = true;
-        if (is_one_of(name, needed, sizeof needed / sizeof *needed)) sets_more = true;
+        if (is_one_of(name, needed, sizeof needed / sizeof *needed)) traits->settings.has_needed = true;
     }
-    traits->settings.are_dispensable = !sets_more;
+    traits->settings.are_dispensable = !has_temporary && !traits->settings.has_needed;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
@@ -161,6 +161,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;
         if (is_word(token, "immediate") || is_word(token, "exclusive")) traits.may_begin_with_lock = true;
+        if (is_word(token, "drop")) traits.settings.may_drop = true;
         if (is_parameter(token)) traits.has_parameters = true;
     }
     const char *first = verb(first_token(sql));

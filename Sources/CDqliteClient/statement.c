@@ -16,6 +16,7 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     if (status != DQLITE_CLIENT_OK) return status;
     dqlc_note_changes(client, (int64_t)response->result->rows_affected, response->result->last_insert_rowid);
     dqlc_response_free(response);
+    dqlc_check_temporary(client);
     return status;
 }
 

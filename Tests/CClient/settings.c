@@ -94,6 +94,43 @@ static void usual_pragmas_allow_a_renewal(dqlite_client *client) {
     }
 }
 
+static int use_scratch_table(dqlite_client *client, void *runs) {
+    int status = dqlite_client_exec(client, "CREATE TEMP TABLE scratch AS SELECT 4");
+    if (++*(int *)runs == 1) cut_connection();
+    return status ? status : dqlite_client_exec(client, "INSERT INTO t SELECT * FROM scratch; DROP TABLE scratch");
+}
+
+static int give_up_scratch_table(dqlite_client *client, void *context) {
+    (void)context;
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE scratch AS SELECT 4"));
+    return -1;
+}
+
+static void temporary_objects_count_while_they_exist(dqlite_client *client) {
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE scratch AS SELECT 4; DROP TABLE scratch; " DUMP));
+    cut_connection();
+    check_keys(client);
+    int runs = 0;
+    OK(dqlite_client_write(client, use_scratch_table, &runs));
+    CHECK(runs == 2);
+    CHECK(dqlite_client_write(client, give_up_scratch_table, NULL) == -1);
+    cut_connection();
+    CHECK(integer(client, "DELETE FROM t RETURNING x") == 4);
+
+    const char *scripts[] = {"CREATE TEMP VIEW t AS SELECT 1", "PRAGMA case_sensitive_like = ON"};
+    for (int index = 0; index < 6; index++) {
+        if (index >= 2) OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+        OK(dqlite_client_exec(client, scripts[index % 2]));
+        OK(dqlite_client_exec(client, "CREATE TEMP TABLE scratch (x); DROP TABLE scratch"));
+        if (index >= 2) OK(index < 4 ? dqlite_client_commit(client) : dqlite_client_exec(client, "COMMIT"));
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+        dqlite_client_rollback(client);
+        cut_connection();
+        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        OK(dqlite_client_reset_session(client));
+    }
+}
+
 static void unknown_outcome_keeps_the_client_usable(dqlite_client *client) {
     // This receives all earlier responses.
     OK(dqlite_client_exec(client, "SELECT 1"));
@@ -145,6 +182,7 @@ void test_settings(const char *addresses) {
     RUN(foreign_keys_end_with_their_transaction, client);
     RUN(nothing_runs_without_the_state, client);
     RUN(usual_pragmas_allow_a_renewal, client);
+    RUN(temporary_objects_count_while_they_exist, client);
     RUN(unknown_outcome_keeps_the_client_usable, client);
     RUN(lost_script_runs_once, client);
     RUN(busy_script_runs_again, client, addresses);

@@ -202,8 +202,9 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // itself: the client replaces one that has ended, and carries over the results of last_insert_rowid(), changes(), and
 // total_changes(). Otherwise, all statements fail with DQLITE_CLIENT_SESSION_LOST, so that none runs without its
 // settings. That error has an outcome, and is not temporary. Such a session also excludes local reads and the mode
-// DQLITE_CLIENT_READ_ONLY. Undoing the change does not help, so call dqlite_client_reset_session() when you no longer
-// need it. Put lasting settings into dqlite_client_set_session_setup().
+// DQLITE_CLIENT_READ_ONLY. Undoing a setting does not help, so call dqlite_client_reset_session() when you no longer
+// need it. Dropping all TEMP objects helps, unless DQLITE_CLIENT_SESSION is set. Put lasting settings into
+// dqlite_client_set_session_setup().
 //
 // By default, two things end with the call that has begun them outside a transaction. One is a transaction of its SQL,
 // which is rolled back. The other is PRAGMA foreign_keys = OFF, which does not count as a setting. A call fails if it
