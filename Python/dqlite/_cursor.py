@@ -228,6 +228,8 @@ class Cursor:
     ) -> tuple[list[tuple[Any, ...]], bool, int, int]:
         """Runs a statement. Only a query that writes nothing can have more rows afterward."""
         connection = self.connection
+        # Another greenlet can begin a write() while executemany() waits for its next item.
+        connection._check_caller()
         self._run = connection._run
         try:
             self._transaction = transaction = connection._begin_for(statement.verb, statement.only_reads)

@@ -36,19 +36,26 @@ def attempt(number, call, argument):
 
 batch = dqlite.Batch()
 batch.add("INSERT INTO t VALUES (3)")
+
+def late_rows():
+    gevent.sleep(0)
+    yield [6]
+
 calls = [
     (connection.write, fail), (connection.write, lambda c: c.execute("INSERT INTO t VALUES (1)")),
     (connection.execute, "INSERT INTO t VALUES (2)"), (connection.executebatch, batch),
     (connection.executescript, "INSERT INTO t VALUES (4)"),
 ]
-gevent.joinall([gevent.spawn(attempt, number, *call) for number, call in enumerate(calls)], raise_error=True)
+early = gevent.spawn(attempt, 6, lambda rows: connection.executemany("INSERT INTO t VALUES (?)", rows), late_rows())
+others = [gevent.spawn(attempt, number, *call) for number, call in enumerate(calls)]
+gevent.joinall([early, *others], raise_error=True)
 attempt(5, connection.write, lambda c: c.execute("INSERT INTO t VALUES (5)"))
 """
 
 
 class Greenlets(NodeTest):
     def test_each_successful_call_is_stored(self):
-        for order, expected in ("connect first", [5]), ("patch first", [1, 2, 3, 4, 5]):
+        for order, expected in ("connect first", [5]), ("patch first", [1, 2, 3, 4, 5, 6]):
             with self.subTest(order):
                 self.use_new_database()
                 self.connect_with_table()
