@@ -100,7 +100,7 @@ extension DqliteTransaction {
                 total.changes += result.changes
             }
         }
-        if count > 1 { try await self.setChanges(total.changes, options, file, line) }
+        if count > 1 { try await self.setChanges(Int(total.changes), options, file, line) }
         return total
     }
 

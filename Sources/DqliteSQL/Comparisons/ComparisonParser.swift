@@ -165,6 +165,7 @@ struct ComparisonParser {
             }
             if key == "union" { group.isCompound = true }
             if key == "select" || key == ";" { self.order = DecimalOrder() }
+            if key == "join" || key == "," && clause == "from" { self.order.hasJoin = true }
             if ["union", "intersect", "except", ";"].contains(key) { maySort = self.adaptsOrder && key == ";" }
             if clause == "set", key == "set" || key == "," {
                 // This `=` is an assignment.

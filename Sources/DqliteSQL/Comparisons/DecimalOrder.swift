@@ -9,6 +9,8 @@ struct DecimalOrder {
     private var unchanged: [SQLExpression] = []
     /// The names of the result columns, which ORDER BY prefers to the columns of the tables.
     var aliases: Set<String> = []
+    /// Whether a name without a table can mean a column of `t.*` that an expression could not name in that way.
+    var hasJoin: Bool = false
 
     /// Records `<`, `<=`, `>`, or `>=`.
     mutating func note(_ left: SQLExpression, _ right: SQLExpression) {
@@ -28,7 +30,7 @@ struct DecimalOrder {
     /// - Parameter modifiers: Those words in lowercase, such as `desc nulls last`.
     func terms(for x: SQLExpression, modifiers: [String]) -> SQLExpression? {
         func isSame(_ other: SQLExpression) -> Bool {
-            other.name == x.name && (other.table == x.table || other.table == nil || x.table == nil)
+            other.name == x.name && (other.table == x.table || other.table == nil || x.table == nil && !self.hasJoin)
         }
         guard let name = x.name, x.table != nil || !self.aliases.contains(name), self.columns.contains(where: isSame),
             !self.unchanged.contains(where: isSame)

@@ -75,6 +75,7 @@ struct SilentMistakeTests {
         ("SELECT -id AS amount FROM sale WHERE amount >", "ORDER BY amount"),
         ("SELECT 'x' || id amount FROM sale WHERE amount >", "ORDER BY amount"),
         ("SELECT b.id FROM sale a JOIN sale b USING (id) WHERE a.amount >", "ORDER BY b.amount"),
+        ("SELECT b.* FROM sale a, sale b WHERE a.id = b.id AND a.amount >", "ORDER BY amount"),
         ("SELECT id FROM sale WHERE id IN (SELECT id FROM sale WHERE amount >", ") ORDER BY amount"),
         ("SELECT id FROM sale WHERE amount >", "ORDER BY amount COLLATE BINARY"),
         ("SELECT id FROM sale WHERE amount >", "AND (amount, id) > ('', 0) ORDER BY amount, id"),
@@ -83,7 +84,7 @@ struct SilentMistakeTests {
     func otherOrdersStayAsTheyAre(start: String, end: String) async throws {
         try await self.withAmounts { client in
             func rows(_ query: DqliteQuery) async throws -> [DqliteValue] {
-                try await client.values(query, as: DqliteValue.self).collect()
+                try await client.query(query).collect().map { try $0[0].decode(DqliteValue.self) }
             }
             let expected = try await rows("\(unescaped: start) '' \(unescaped: end)")
             #expect(expected.count == Self.amounts.count)
