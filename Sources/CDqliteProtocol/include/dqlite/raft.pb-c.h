@@ -439,8 +439,9 @@ struct  Dqlite__PeerProof
   /*
    * HMAC-SHA-256 with the secret as its key, over one byte and the PeerHello frames of the connecting and the accepting
    * node. The byte is 1 in the proof of the connecting node, and 2 in that of the accepting node. The proof is empty if
-   * the sender has no secret. An accepting node with a previous secret appends a second proof with that secret, if the
-   * connecting node supports version 3. The connecting node then uses a secret that it knows.
+   * the sender has no secret. An accepting node with a previous secret appends a second proof with that secret.
+   * Otherwise, it appends one with its setting exactly as it is written, if that has quotes, a comment, or a line
+   * break. The connecting node then uses a secret that it knows.
    */
   ProtobufCBinaryData proof;
 };
@@ -546,8 +547,8 @@ struct  Dqlite__SnapshotFileEnd
    */
   uint64_t intent;
   /*
-   * Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. From version 4 on,
-   * the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
+   * Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd.
+   * The value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
    */
   uint64_t digest;
   /*
@@ -604,7 +605,7 @@ struct  Dqlite__SnapshotProgress
   uint64_t size;
   /*
    * In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its own
-   * copy of that database. Otherwise, the sender cancels the transfer.
+   * copy of that database. Only a sender of 0.9.0 checks this field.
    */
   protobuf_c_boolean accepts_loss;
 };
@@ -646,7 +647,7 @@ struct  Dqlite__SnapshotFailed
 
 
 /*
- * Asks a member for its copy of one database, to replace a damaged one. Only a cluster of version 4 uses this message.
+ * Asks a member for its copy of one database, to replace a damaged one.
  * It is the first one on a separate connection, on which the other member then sends a snapshot with at most that
  * database. Its SnapshotBegin has the term zero and an empty configuration. A snapshot without a file says that the
  * database was empty at `last_index`.

@@ -205,7 +205,7 @@ struct  Dqlite__CheckpointRecord
 
 
 /*
- * Follows a CheckpointRecord in the same log record. Older nodes ignore this part, and do not write it.
+ * Follows a CheckpointRecord in the same log record. The logs of early releases lack this part.
  */
 struct  Dqlite__CheckpointedFile
 {
@@ -222,7 +222,7 @@ struct  Dqlite__CheckpointedFile
 
 /*
  * Follows a CheckpointedFile in the same log record. Also follows an InstallationRecord in the same file, once for each
- * of its databases. Older nodes ignore this part, and do not write it.
+ * of its databases. The logs of early releases lack this part.
  */
 struct  Dqlite__StoredDigest
 {
@@ -318,7 +318,7 @@ struct  Dqlite__TermAndVote
   /*
    * Version of the file. It increases with each write. Odd versions are written to the first file, and even versions to
    * the second. A node that maintains a LogManifest advances to the next multiple of 2^24, or to the number after it.
-   * Older nodes add one, and write both files at each start, so the version shows whether the manifest is current.
+   * Early releases added one, and wrote both files at each start, so it shows whether the manifest is current.
    */
   uint64_t version;
   /*
@@ -337,8 +337,8 @@ struct  Dqlite__TermAndVote
 
 /*
  * The minimum content of the log. The node stores it like TermAndVote, in two files of 4096 bytes. It saves the
- * manifest when it opens or closes the log, before it writes to a new segment, and before it removes a segment. Older
- * nodes ignore these files.
+ * manifest when it opens or closes the log, before it writes to a new segment, and before it removes a segment.
+ * Early releases did not maintain these files.
  */
 struct  Dqlite__LogManifest
 {

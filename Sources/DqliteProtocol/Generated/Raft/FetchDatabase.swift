@@ -2,10 +2,9 @@
 
 public import DqliteWire
 
-/// Asks a member for its copy of one database, to replace a damaged one. Only a cluster of version 4 uses this message.
-/// It is the first one on a separate connection, on which the other member then sends a snapshot with at most that
-/// database. Its SnapshotBegin has the term zero and an empty configuration. A snapshot without a file says that the
-/// database was empty at `last_index`.
+/// Asks a member for its copy of one database, to replace a damaged one. It is the first one on a separate connection,
+/// on which the other member then sends a snapshot with at most that database. Its SnapshotBegin has the term zero and
+/// an empty configuration. A snapshot without a file says that the database was empty at `last_index`.
 @usableFromInline package struct FetchDatabase: Hashable, Sendable {
     /// Name of the database.
     public var name: String

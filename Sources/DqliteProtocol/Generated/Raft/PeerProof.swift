@@ -7,7 +7,8 @@ public import DqliteWire
     /// HMAC-SHA-256 with the secret as its key, over one byte and the PeerHello frames of the connecting and the
     /// accepting node. The byte is 1 in the proof of the connecting node, and 2 in that of the accepting node. The
     /// proof is empty if the sender has no secret. An accepting node with a previous secret appends a second proof with
-    /// that secret, if the connecting node supports version 3. The connecting node then uses a secret that it knows.
+    /// that secret. Otherwise, it appends one with its setting exactly as it is written, if that has quotes, a comment,
+    /// or a line break. The connecting node then uses a secret that it knows.
     public var proof: [UInt8]
 
     @inlinable

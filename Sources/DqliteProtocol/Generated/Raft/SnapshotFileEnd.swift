@@ -6,8 +6,8 @@ public import DqliteWire
 @usableFromInline package struct SnapshotFileEnd: Hashable, Sendable {
     /// The highest index whose pages the copy may contain. The sender's log is durable up to this index.
     public var intent: UInt64
-    /// Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. From version 4
-    /// on, the value 4 says that the sender has no good copy of the database, and has sent a blank page instead.
+    /// Digest of the database after the entry at `intent`, or zero if it is not known. Digests are odd. The value 4
+    /// says that the sender has no good copy of the database, and has sent a blank page instead.
     public var digest: UInt64
     /// The DefinitionList of the database after the entry at `intent`, in the protobuf encoding.
     public var definitions: [UInt8]

@@ -7,7 +7,7 @@ public import DqliteWire
     /// Number of bytes that the receiver has received so far, in all files.
     public var size: UInt64
     /// In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its
-    /// own copy of that database. Otherwise, the sender cancels the transfer.
+    /// own copy of that database. Only a sender of 0.9.0 checks this field.
     public var acceptsLoss: Bool
 
     @inlinable

@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// Follows a CheckpointRecord in the same log record. Older nodes ignore this part, and do not write it.
+/// Follows a CheckpointRecord in the same log record. The logs of early releases lack this part.
 @usableFromInline package struct CheckpointedFile: Hashable, Sendable {
     /// Whether the database file must exist, because it has content. False if the database is empty or was deleted.
     public var isNeeded: Bool

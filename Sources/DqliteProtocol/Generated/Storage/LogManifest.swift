@@ -3,8 +3,8 @@
 public import DqliteWire
 
 /// The minimum content of the log. The node stores it like TermAndVote, in two files of 4096 bytes. It saves the
-/// manifest when it opens or closes the log, before it writes to a new segment, and before it removes a segment. Older
-/// nodes ignore these files.
+/// manifest when it opens or closes the log, before it writes to a new segment, and before it removes a segment. Early
+/// releases did not maintain these files.
 @usableFromInline package struct LogManifest: Hashable, Sendable {
     /// Checksum of the manifest, computed with zeros in this field.
     public var checksum: UInt32

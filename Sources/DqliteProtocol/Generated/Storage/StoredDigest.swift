@@ -3,7 +3,7 @@
 public import DqliteWire
 
 /// Follows a CheckpointedFile in the same log record. Also follows an InstallationRecord in the same file, once for
-/// each of its databases. Older nodes ignore this part, and do not write it.
+/// each of its databases. The logs of early releases lack this part.
 @usableFromInline package struct StoredDigest: Hashable, Sendable {
     /// Digest of the database after the entry at its `intent`, or zero if it is not known.
     public var digest: UInt64

@@ -10,8 +10,7 @@ public import DqliteWire
     public var checksum: UInt32
     /// Version of the file. It increases with each write. Odd versions are written to the first file, and even versions
     /// to the second. A node that maintains a LogManifest advances to the next multiple of 2^24, or to the number after
-    /// it. Older nodes add one, and write both files at each start, so the version shows whether the manifest is
-    /// current.
+    /// it. Early releases added one, and wrote both files at each start, so it shows whether the manifest is current.
     public var version: UInt64
     /// Current term of the node.
     public var term: UInt64
