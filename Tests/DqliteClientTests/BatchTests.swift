@@ -60,6 +60,14 @@ import Testing
             try await test.respond(
                 to: request, .result(ResultResponse(lastInsertRowID: 0, rowsAffected: UInt64(rows))))
         }
+        if encoding == .protobuf {
+            let counts = RowsResponse(columns: ["column1"], values: [.integer(7), .integer(1300)])
+            try await test.expect("VALUES (last_insert_rowid()), (total_changes())", .rows(counts))
+            let request = try await test.next()
+            let state = SessionState(lastInsertRowID: 7, changes: 1200, totalChanges: 1300)
+            #expect(request.body == .resumeSession(ResumeSessionRequest(state: state)))
+            try await test.respond(to: request, .empty(EmptyResponse()))
+        }
         try await test.expect("RELEASE dqlite_1", done)
         try await test.expect("COMMIT", done)
         try await inserting

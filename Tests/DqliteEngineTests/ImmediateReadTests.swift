@@ -66,7 +66,7 @@ import Testing
         let queries: [(String, [Value])] = [
             ("SELECT * FROM t ORDER BY a", []),
             ("SELECT b, b AS \"\" FROM t WHERE a = ? OR b = ?", [.integer(2), .text("é")]),
-            ("SELECT a FROM t WHERE a > ?", [.integer(3)]), ("SELECT 1 WHERE ? IS NULL", []),
+            ("SELECT a FROM t WHERE a > ?", [.integer(3)]), ("SELECT 1 WHERE ? IS NULL", [.null]),
         ]
         for (sql, parameters) in queries {
             // The last run examines the program.

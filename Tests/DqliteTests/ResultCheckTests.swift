@@ -109,7 +109,8 @@ struct ResultCheckTests {
             let now = Atomic(0)
             let due = client.observe { snapshot in
                 let time = now.exchange(1, ordering: .relaxed)
-                if time == 0 { try await client.add(1) }
+                // A detached task stands for another client, because the closure itself may not use this one.
+                if time == 0 { try await Task.detached { try await client.add(1) }.value }
                 return try await snapshot.values("SELECT n FROM t WHERE n <= \(time)", as: Int.self).collect()
             }
             let rows = try await due.first { !$0.isEmpty }

@@ -17,7 +17,7 @@ struct DropLedger {
     }
 
     /// The maximum number of losses, of which each savepoint keeps a copy.
-    private static let maximumCount = 100_000
+    static let maximumCount = 100_000
 
     private var losses: [Loss] = []
     /// The savepoints that have begun since ``isActive`` was set, with the losses before each.

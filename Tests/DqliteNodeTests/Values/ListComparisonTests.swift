@@ -133,7 +133,7 @@ struct ListComparisonTests {
             let error = await #expect(throws: DqliteError.self) {
                 _ = try await client.query("SELECT 1 IN \(list: reals)")
             }
-            #expect(error?.server?.message.contains("too many SQL variables") == true)
+            #expect(error?.server?.message.contains("the limit is 32766") == true)
         }
     }
 

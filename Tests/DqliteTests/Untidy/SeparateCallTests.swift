@@ -65,19 +65,4 @@ struct SeparateCallTests {
             #expect(try await witness.numbers().count == 340)
         }
     }
-
-    @Test func closuresOfLiveQueriesCanBeginOthers() async throws {
-        try await Route.ownNode.with { client, _ async throws in
-            let begun = Atomic(0)
-            try await inTasks(20) { _ in
-                let counts = client.observe { _ in
-                    begun.add(1, ordering: .relaxed)
-                    try await eventually { begun.load(ordering: .relaxed) >= 16 }
-                    return try await client.observe("SELECT 1").first { _ in true }?.count
-                }
-                let count = try await counts.first { _ in true }
-                #expect(count == 1)
-            }
-        }
-    }
 }

@@ -12,6 +12,7 @@ struct SilentMistakeTests {
                 { try await client.numbers() },
                 { try await client.read { try await $0.numbers() } },
                 { try await client.reading(.local).numbers() },
+                { [try await client.observe("SELECT n FROM t").first { _ in true }?.count ?? 0] },
                 {
                     async let numbers = client.numbers()
                     return try await numbers
