@@ -16,7 +16,6 @@ func current(server: DqliteServer, configuration: inout DqliteNodeConfiguration,
     _ = ([server].map(\.address), [server].map(\.role), ["a:1"].compactMap(DqliteAddress.init))
     let _: DqliteRole? = server.role
     _ = DqliteQuery(unsafeSQL: "SELECT 1", bindings: DqliteBindings())
-    _ = (RoundMark(round: 1), NodeIdentity(checksum: 0, nodeID: 1, address: "a:1"))
 }
 
 func transactions(client: DqliteClient, any: any DqliteQueryable, some: some DqliteQueryable) async throws {
