@@ -50,7 +50,7 @@ struct ComparisonParser {
     private var columnNames: [String]?
     private(set) var rules = ComparisonRules()
     private let adaptsOrder: Bool
-    /// What the innermost query has compared so far.
+    /// The comparisons of the innermost query so far.
     private var order = DecimalOrder()
 
     init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter], adaptsOrder: Bool) {
