@@ -27,6 +27,19 @@ extension Cluster {
             || self.plan.storage.damagesMajority && intact.contains { match($0.id) >= raft.commitIndex }
     }
 
+    /// Whether a damaged voter leads, and every intact voter has fallen so far behind that it needs a snapshot.
+    ///
+    /// A real node then repairs the single database that is damaged. The nodes of this simulator cannot do that.
+    var lacksSenderOfSnapshot: Bool {
+        guard self.plan.storage.damagesMajority, let raft = self.leader?.node?.raft, raft.isDamaged else {
+            return false
+        }
+        let intact = raft.peers.filter {
+            raft.configuration.isVoter($0.id) && self.hosts[Int($0.id.rawValue) - 1].isIntact
+        }
+        return !intact.isEmpty && intact.allSatisfy(\.needsSnapshot)
+    }
+
     // MARK: Restored disks
 
     /// Restores a copy of a voter's disks that is up to three seconds old. The voter may then lack entries and votes

@@ -20,6 +20,10 @@ package struct Trial {
 
     private let cluster: Cluster
     private var convergence = VirtualTime.zero
+    /// Whether the run has ended in a state that this simulator cannot repair.
+    private var isBeyondRepair = false
+
+    private var continues: Bool { !self.cluster.checks.hasViolation && !self.isBeyondRepair }
 
     /// - Parameters:
     ///   - plan: The plan, or `nil` to derive it from the seed.
@@ -46,10 +50,10 @@ package struct Trial {
         let cluster = self.cluster
         cluster.run(until: cluster.plan.duration)
         if !cluster.checks.hasViolation, cluster.plan.hasLastingFault { self.survive() }
-        if !cluster.checks.hasViolation { self.converge() }
-        if !cluster.checks.hasViolation { self.readAll() }
+        if self.continues { self.converge() }
+        if self.continues { self.readAll() }
         if !cluster.checks.hasViolation { self.checkHistory() }
-        if !cluster.checks.hasViolation { self.checkDatabases() }
+        if self.continues { self.checkDatabases() }
         let nodes = cluster.hosts.map { "node \($0.id): " + ($0.node?.summary ?? "down") }
         // End the simulated processes, because their engines keep files open.
         for host in cluster.hosts { host.end() }
@@ -69,7 +73,7 @@ package struct Trial {
             cluster.stopFaults()
         } else {
             self.converge()
-            guard !cluster.checks.hasViolation, let raft = cluster.leader?.node?.raft else { return }
+            guard self.continues, let raft = cluster.leader?.node?.raft else { return }
             voters = cluster.hosts.filter { raft.configuration.isVoter($0.id) }
             cluster.resumeClients()
         }
@@ -91,6 +95,10 @@ package struct Trial {
             if served > 20, cluster.now - start > .seconds(1) { cluster.areClientsActive = false }
             let problem = cluster.areClientsActive ? "clients get no responses" : self.difference
             guard let problem else { break }
+            if !hasTime, cluster.lacksSenderOfSnapshot {
+                self.isBeyondRepair = true
+                return cluster.checks.count("damaged majorities whose intact voter lags")
+            }
             if !hasTime {
                 return cluster.checks.report(
                     "the cluster has not recovered \(cluster.plan.convergence) s after all faults stopped: \(problem)")

@@ -77,6 +77,8 @@ extension SimulatedRun {
             await cluster.letStart([mover])
             await pause(random.duration(upTo: .seconds(3)))
             process.kill()
+            // The abandoned directory may have taken the member's place, and looks healthy until the leader misses it.
+            await pause(.seconds(2))
             await self.requireMove(of: mover, to: usesOldDirectory ? 9001 : 9002)
         }
 
