@@ -50,6 +50,9 @@ class LocalNode:
     def send_signal(self, number: int) -> None:
         assert self.process, f"the node at {self.address} is not running"
         self.process.send_signal(number)
+        if number == signal.SIGSTOP:
+            # Until one thread has received the signal, the others can still answer a request.
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def wait(self) -> None:
         if self.process:
