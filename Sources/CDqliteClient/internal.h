@@ -208,8 +208,8 @@ struct dqlc_settings {
     bool are_dispensable;
     // Whether it has such a setting, and whether it has one that affects only speed and waiting.
     bool has_needed, has_hint;
-    // Whether it has the word DROP.
-    bool may_drop;
+    // Whether it may create a TEMP object, and whether it has the word DROP.
+    bool has_temporary, may_drop;
 };
 
 struct dqlc_sql_traits {

@@ -111,7 +111,6 @@ void dqlc_check_temporary(dqlite_client *client) {
 void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (!state) {
-        // A program that has not asked for a session cannot count on the settings of a call that has failed.
         if (is_requested(client)) renewal->holds_more = true;
         return;
     }
@@ -250,7 +249,12 @@ int dqlc_leave_session(dqlite_client *client, int status) {
         client->transaction.is_in_doubt = true;
     if (!dqlc_has_left_session(client)) return status;
     // Any request but the library's own COMMIT may have changed the session before the connection ended.
-    if (has_run && !client->call.has_end && !client->call.ends_transaction) dqlc_note_session(client, NULL);
+    if (has_run && !client->call.has_end && !client->call.ends_transaction) {
+        dqlc_note_session(client, NULL);
+        // The program may continue as if the call had succeeded. Without the node's report, only the SQL can tell.
+        client->renewal.holds_more |= client->call.settings.has_needed || client->call.settings.has_temporary;
+        client->renewal.holds_setting |= client->call.settings.has_needed;
+    }
     if (status == DQLITE_CLIENT_OK) {
         // The response is a receipt, so the request has committed. The next call reports or replaces the session.
         if (!client->call.has_end) dqlc_end_transaction(client);

@@ -125,6 +125,17 @@ static bool is_one_of(const char *token, const char (*words)[28], size_t count) 
     return count > 0;
 }
 
+// Returns whether a statement may create a TEMP object.
+static bool creates_temporary(const char *token) {
+    if (!is_word(token, "create")) return false;
+    token = next_token(token);
+    if (is_word(token, "temp") || is_word(token, "temporary")) return true;
+    for (; *token && *token != ';'; token = next_token(token)) {
+        if (is_name(token, "temp") && *next_token(token) == '.') return true;
+    }
+    return false;
+}
+
 static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
     static const char on[][28] = {"on", "1", "true", "yes"};
     // A node has only these settings, apart from those for foreign keys and dumps. See PragmaPolicy.swift.
@@ -133,11 +144,8 @@ static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
                                       "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
                                       "cell_size_check",    "secure_delete",       "trusted_schema",
                                       "data_version"};
-    bool has_temporary = false;
     for (const char *token = skip_blanks(sql), *next; *token; token = next) {
         next = next_token(token);
-        if (is_word(token, "create") && (is_word(next, "temp") || is_word(next, "temporary"))) has_temporary = true;
-        if (*next == '.' && is_name(token, "temp")) has_temporary = true;
         if (!is_word(token, "pragma")) continue;
         const char *name = *next_token(next) == '.' ? next_token(next_token(next)) : next, *sign = next_token(name);
         if (is_name(name, "foreign_keys") && (*sign == '=' || *sign == '(')) {
@@ -146,7 +154,7 @@ static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
         if (is_one_of(name, hints, sizeof hints / sizeof *hints)) traits->settings.has_hint = true;
         if (is_one_of(name, needed, sizeof needed / sizeof *needed)) traits->settings.has_needed = true;
     }
-    traits->settings.are_dispensable = !has_temporary && !traits->settings.has_needed;
+    traits->settings.are_dispensable = !traits->settings.has_temporary && !traits->settings.has_needed;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
@@ -155,6 +163,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (const char *first = first_token(sql); *first; first = first_token(dqlc_sql_skip_statement(first))) {
         statements++;
         pragmas += is_word(first, "pragma");
+        if (creates_temporary(first)) traits.settings.has_temporary = true;
         if (is_word(first, "commit") || is_word(first, "end")) traits.may_commit = true;
         if (is_word(first, "rollback") && !has_to(first)) traits.may_roll_back = true;
     }

@@ -150,6 +150,32 @@ static void lost_script_runs_once(dqlite_client *client) {
     }
 }
 
+// Runs a script that commits, but whose response the client never learns.
+static void lose_response(dqlite_client *client, const char *script) {
+    // This receives all earlier responses.
+    OK(dqlite_client_exec(client, "SELECT 1"));
+    impatient = client;
+    loss = RESPONSE;
+    CHECK(dqlite_client_exec(client, script) != DQLITE_CLIENT_OK);
+    CHECK(dqlite_client_error_outcome(client) == DQLITE_CLIENT_OUTCOME_UNKNOWN);
+    impatient = NULL;
+}
+
+static void lost_response_hides_no_state(dqlite_client *client) {
+    const char *scripts[] = {
+        "PRAGMA case_sensitive_like = ON; INSERT INTO t VALUES (1) --~",
+        "CREATE TEMP TABLE t (x); INSERT INTO main.t VALUES (1) --~",
+        "CREATE TABLE temp.t (x); INSERT INTO main.t VALUES (1) --~"};
+    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
+        lose_response(client, scripts[index]);
+        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        OK(dqlite_client_reset_session(client));
+        CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+    }
+    lose_response(client, "INSERT INTO t SELECT temp.x FROM (SELECT 1 AS x) AS temp --~");
+    CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+}
+
 static int release_lock(void *holder) {
     static int calls;
     if (++calls >= 3) dqlite_client_rollback(holder);
@@ -185,6 +211,7 @@ void test_settings(const char *addresses) {
     RUN(temporary_objects_count_while_they_exist, client);
     RUN(unknown_outcome_keeps_the_client_usable, client);
     RUN(lost_script_runs_once, client);
+    RUN(lost_response_hides_no_state, client);
     RUN(busy_script_runs_again, client, addresses);
     RUN(local_reads_can_follow_a_dump, client);
     dqlite_client_close(client);
