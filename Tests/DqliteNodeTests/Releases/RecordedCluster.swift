@@ -124,11 +124,13 @@ struct RecordedCluster {
         try #require(expected.count > 5)
         _ = try await self.withLeader(of: nodes) { try await $0.exec(write) }
         #expect(try await self.query(Self.query, on: nodes) == expected.map { Value.text($0) })
-        let applied = nodes.compactMap { $0.status?.appliedIndex }.max() ?? 0
+        // The response to a write proves that it is stored, but not that any node has applied it.
+        let replicas = nodes.filter { self.roles[$0.configuration.id ?? 0] != .spare }
+        func stored() -> UInt64 { replicas.compactMap { $0.status?.durableIndex }.max() ?? 0 }
         for node in nodes {
             _ = try await node.waitUntilReady()
             if self.roles[node.configuration.id ?? 0] == .spare { continue }
-            try await Self.wait { node.status?.appliedIndex ?? 0 >= applied && node.status?.version == 6 }
+            try await Self.wait { node.status?.appliedIndex ?? 0 >= stored() && node.status?.version == 6 }
             let file = "\(self.path)/dump-\(UUID().uuidString)"
             try Data(try await node.dump(database: "test").readableBytesView).write(to: URL(filePath: file))
             #expect(try PlainSQLite.rows(in: file, Self.query) == expected)
