@@ -53,7 +53,7 @@ final class ColumnChecks {
 
     /// Describes how the affinity of a column changes the values of a type.
     private func conversion(_ column: Schema.Column, _ type: SwiftType) -> String? {
-        // A declaration such as DECIMAL(10, 2) asks for no more digits than a REAL has.
+        // A REAL keeps 15 digits, which is enough for a column such as DECIMAL(10, 2).
         let digits: Int? = Int(
             TypeMap.key(column.declaredType).drop { $0 != "(" }.dropFirst().prefix(while: \.isNumber))
         if type.name == "Decimal", type.form ?? .standard == .standard, digits ?? .max > 15,

@@ -222,7 +222,7 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // DQLITE_CLIENT_SESSION is set, as in SQLite.
 
 // Sets DQLITE_CLIENT_SESSION, and gives the client a new session that renews itself. Use this in bindings for other
-// languages. `setup` is SQL that runs before the first statement of this session and of each later one, such as
+// languages. `setup` is SQL that runs before the first statement of the new session and of each later one, such as
 // "PRAGMA recursive_triggers = ON", or "". It must be safe to repeat, and must leave no transaction open. If it fails,
 // so does the call that has needed it.
 //
