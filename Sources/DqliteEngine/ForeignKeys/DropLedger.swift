@@ -74,13 +74,21 @@ struct DropLedger {
     // MARK: Writes
 
     /// Forgets the losses that earlier statements have made up for, and notes which tables the next write names.
-    mutating func willWrite(_ statement: Statement, on connection: Connection) throws(EngineError) {
-        let words: [String] = Self.words(of: statement)
-        let (named, isDefinition): (Set<String>, Bool) = (Set(words), statement.traits.contains(.isDefinition))
+    ///
+    /// - Parameter definitions: The SQL of the views and triggers that the statement uses.
+    mutating func willWrite(
+        _ statement: Statement, through definitions: [String], on connection: Connection
+    ) throws(EngineError) {
+        let (words, indirect): ([String], [String]) = (Self.words(of: statement.sql), definitions.flatMap(Self.words))
+        let (named, isDefinition): (Set<String>, Bool) = (
+            Set(words + indirect), statement.traits.contains(.isDefinition)
+        )
         let storesRows: Bool = !isDefinition || words.first == "create" && words.prefix(3).contains("table")
         // An UPDATE also reads its own table, and names each column that it stores.
-        let query: ArraySlice<String> =
-            words.first == "update" ? ArraySlice(words.filter { $0 != "*" }) : words.drop { $0 != "select" }
+        let isUpdate: Bool = words.first == "update" || words.first == "with" && named.contains("update")
+        let hasQuery: Bool = named.contains("select")
+        let direct: [String] = isUpdate ? words.filter { $0 != "*" || hasQuery } : Array(words.drop { $0 != "select" })
+        let query: [String] = direct + indirect
         let changes: Int64 = connection.counts.total
         var remaining: [Loss] = []
         for var loss in self.losses {
@@ -103,7 +111,7 @@ struct DropLedger {
 
     /// Follows a change of the schema that has succeeded.
     mutating func follow(definition statement: Statement) {
-        let words: [String] = Self.words(of: statement)
+        let words: [String] = Self.words(of: statement.sql)
         guard words.first == "alter", words.suffix(3).starts(with: ["rename", "to"]) else { return }
         for index in self.losses.indices {
             self.losses[index].rows.follow(rename: words[words.count - 4], to: words[words.count - 1])
@@ -111,11 +119,11 @@ struct DropLedger {
     }
 
     /// Returns the keywords, names, and asterisks of a statement, in lowercase and without quotes.
-    private static func words(of statement: Statement) -> [String] {
-        SQLText.withBytes(of: statement.sql) { sql in
+    private static func words(of sql: String) -> [String] {
+        SQLText.withBytes(of: sql) { sql in
             SQLTokens(sql).compactMap { token in
                 // SQLite also accepts a string as the name of a table.
-                if token.kind == .quotedName || token.kind == .string && statement.traits.contains(.isDefinition) {
+                if token.kind == .quotedName || token.kind == .string {
                     return RowsAtRisk.folded(token.unquoted(in: sql))
                 }
                 return token.kind == .word || token.isSymbol("*", in: sql) ? RowsAtRisk.folded(sql[token.range]) : nil

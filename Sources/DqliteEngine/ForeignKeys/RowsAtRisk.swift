@@ -113,7 +113,7 @@ struct RowsAtRisk {
     }
 
     /// Notes a statement that stores the result of a query with these words.
-    mutating func follow(copyWith words: ArraySlice<String>) {
+    mutating func follow(copyWith words: [String]) {
         guard self.names.contains(where: words.contains) else { return }
         if self.areDeleted || (self.columns + ["*"]).contains(where: words.contains) { self.wasCopied = true }
     }

@@ -19,7 +19,8 @@ extension StatementRunner {
             }
             if traits.contains(.writes) {
                 try self.perform(on: connection) { () throws(EngineError) in
-                    try writer.keys.drops.willWrite(statement, on: connection)
+                    let definitions: [String] = try connection.definitions(usedBy: statement)
+                    try writer.keys.drops.willWrite(statement, through: definitions, on: connection)
                 }
             }
         }
@@ -69,12 +70,7 @@ extension StatementRunner {
     private func countRows(before statement: Statement, with writer: Writer) throws(EngineError) {
         let connection: Connection = writer.connection
         try self.perform(on: connection) { () throws(EngineError) in
-            // The schema can have changed since the statement was compiled, for example while it awaited the lock.
-            connection.refreshSchema()
-            let compiled = SQLText.withBytes(of: statement.sql) { sql in
-                Result { () throws(ResultCode) in try Statement.compile(sql, from: 0, on: connection, keep: false) }
-            }
-            if case .failure(let code) = compiled { throw connection.error(code) }
+            try connection.compileAgain(statement)
             // Without the write lock, a DROP in the database is denied, and gets here again with the lock.
             guard let drop = connection.authorizer.findings.drop, self.holdsWriteLock || drop.table.schema == "temp"
             else { return }
@@ -85,6 +81,33 @@ extension StatementRunner {
             try connection.execute("BEGIN")
             self.running.run.hasOwnTransaction = true
         }
+    }
+}
+
+extension Connection {
+    /// Renews the authorizer's findings. The schema can have changed since the statement was compiled, for example
+    /// while it awaited the lock.
+    fileprivate func compileAgain(_ statement: Statement) throws(EngineError) {
+        self.refreshSchema()
+        let compiled = SQLText.withBytes(of: statement.sql) { sql in
+            Result { () throws(ResultCode) in try Statement.compile(sql, from: 0, on: self, keep: false) }
+        }
+        if case .failure(let code) = compiled { throw self.error(code) }
+    }
+
+    /// Returns the SQL of the views and triggers that SQLite compiles into a statement, at any depth.
+    fileprivate func definitions(usedBy statement: Statement) throws(EngineError) -> [String] {
+        // A PRAGMA uses none, and can take effect when it is compiled.
+        if statement.traits.contains(.isPragma) { return [] }
+        self.authorizer.usedDefinitions = []
+        defer { self.authorizer.usedDefinitions = nil }
+        try self.compileAgain(statement)
+        guard let names = self.authorizer.usedDefinitions.take(), !names.isEmpty else { return [] }
+        let list: String = names.map { String(decoding: $0, as: UTF8.self).quoted(with: "'") }.joined(separator: ", ")
+        let selects: [String] = ["sqlite_master", "sqlite_temp_master"].map { table in
+            "SELECT sql FROM \(table) WHERE type IN ('view', 'trigger') AND name COLLATE NOCASE IN (\(list))"
+        }
+        return try self.texts(of: selects.joined(separator: " UNION ALL ")).map { $0[0] }
     }
 }
 

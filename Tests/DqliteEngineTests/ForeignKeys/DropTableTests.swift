@@ -81,6 +81,7 @@ import Testing
         [save, rebuild, [newBook, "INSERT INTO b SELECT * FROM saved"], replaceBook],
         [save, ["SAVEPOINT s"], rebuild, ["RELEASE s"], refill],
         [["SAVEPOINT s"], rebuild, ["ROLLBACK TO s", "DELETE FROM book"]],
+        [rebuild, ["CREATE VIEW v AS SELECT * FROM author", "CREATE TABLE b AS SELECT * FROM v", "DROP TABLE book"]],
     ]
 
     private static let harmful: [[[String]]] = [
@@ -90,6 +91,20 @@ import Testing
         [rebuild, [newBook, "INSERT INTO b SELECT * FROM book"], replaceBook],
         [rebuild, ["CREATE TABLE b (id, writer)", "INSERT INTO b SELECT id, author FROM book"], replaceBook],
         [rebuild, ["CREATE TABLE b AS SELECT * FROM book", "DROP TABLE book"]],
+        [rebuild, ["CREATE TABLE b (id, writer)", "INSERT INTO b SELECT * FROM 'book'", "DROP TABLE book"]],
+        [
+            rebuild, ["CREATE TEMP VIEW v AS SELECT * FROM book", "CREATE TEMP VIEW w AS SELECT * FROM v"],
+            ["CREATE TABLE b AS SELECT * FROM w", "DROP TABLE book"],
+        ],
+        [
+            rebuild, ["CREATE TABLE b (id INTEGER PRIMARY KEY, writer)", "CREATE TABLE start (a)"],
+            ["CREATE TRIGGER r AFTER INSERT ON start BEGIN INSERT INTO b SELECT * FROM book; END"],
+            ["INSERT INTO start VALUES (1)", "DROP TABLE book"],
+        ],
+        [
+            ["CREATE TABLE b (id, writer)", "INSERT INTO b VALUES (10, 0)"], rebuild,
+            ["WITH c AS (VALUES (1)) UPDATE b SET writer = author FROM book WHERE book.id = b.id", "DROP TABLE book"],
+        ],
         [rebuild, ["ALTER TABLE book ADD writer", "UPDATE book SET writer = author", "ALTER TABLE book DROP author"]],
         [save, rebuild, ["SAVEPOINT s"], refill, ["DELETE FROM saved", "DELETE FROM book", "ROLLBACK TO s"]],
         [rebuild, ["PRAGMA foreign_keys = OFF"]],
