@@ -33,43 +33,67 @@ extension Engine {
         for database in databases { database.stepDown() }
     }
 
-    /// Prepares a leadership transfer (rule 30). Stops admitting transactions, gives open ones at least a quarter of
-    /// `limit` to end, rolls back the others, and waits until everything that was committed on overlays is applied.
-    /// After the transfer, call ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the
-    /// engine.
+    /// How long a call may take, and still not notice a planned transfer or stop (rule 30).
+    package static let grace = Duration.seconds(2)
+
+    /// Prepares a leadership transfer (rule 30). Stops admitting transactions, lets open ones end, rolls back those that
+    /// do not, and waits until everything that was committed on overlays is applied. After the transfer, call
+    /// ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the engine.
     ///
+    /// - Parameters:
+    ///   - grace: Each transaction gets at least this time. Waiting for all of them takes at most twice as long.
+    ///   - limit: The further time for the writes that have committed.
     /// - Returns: `true` if all writes finished in time.
-    package func pause(atMost limit: Duration) -> Bool {
-        let start = Instant.now
-        // A deferred transaction can wait for the write lock behind others, so the lane must still run those.
-        for database in self.openDatabases { database.closeAdmission() }
-        _ = self.wait(until: start + limit / 4) { !$0.hasAdmittedTransaction }
-        for database in self.openDatabases where database.hasAdmittedWaiter {
-            database.abortHolder(after: limit / 4)
-        }
-        _ = self.wait(until: start + limit) { !$0.hasAdmittedWaiter }
-        let middle = Instant.now
-        for database in self.openDatabases { database.pause() }
-        _ = self.wait(until: middle + limit / 4) { !$0.hasActiveWriter }
+    package func pause(grace: Duration, atMost limit: Duration) -> Bool {
+        self.awaitTransactions(grace: grace)
         self.beginPause()
-        return self.wait(until: middle + limit, for: \.isIdle)
+        return self.wait(until: .now + limit) { !$0.isIdle }
     }
 
-    /// Returns `true` if a condition holds for each database before `end`.
-    private func wait(until end: Instant, for condition: (Database) -> Bool) -> Bool {
-        self.openDatabases.allSatisfy { database in
-            database.settled.withLock {
-                while !condition(database) {
-                    guard Instant.now < end else { return false }
-                    // Wait only briefly, because neither the lane nor a session signals when it becomes idle.
-                    _ = database.settled.wait(atMost: .milliseconds(2))
-                }
-                return true
-            }
+    /// Prepares a planned stop. Holds back new transactions, refuses new snapshots, and waits for the open ones as
+    /// ``pause(grace:atMost:)`` does. Call ``refuseTransactions()`` when the node accepts no more requests.
+    package func prepareToStop(grace: Duration) {
+        let end: Instant = .now + grace * 1.5
+        self.parts.refusesSnapshots.withLock { $0 = true }
+        self.awaitTransactions(grace: grace)
+        _ = self.wait(until: end) { $0.hasSnapshot(usedWithin: grace) }
+    }
+
+    /// Fails each BEGIN that is held back, or that comes later. Single statements run.
+    package func refuseTransactions() { for database in self.openDatabases { database.releaseAdmission(to: .ended) } }
+
+    /// Holds back new transactions, and waits for those that were used within `grace`. One that has been idle for
+    /// longer, such as a forgotten session of an ORM, may never continue.
+    private func awaitTransactions(grace: Duration) {
+        let start = Instant.now
+        _ = self.wait(until: start + grace) { database in
+            database.restrictAdmission(to: .writers)
+            database.abortHolder(after: grace, onlyIfIdle: true)
+            return database.hasDeferredTransaction(usedWithin: grace)
+        }
+        let middle = Instant.now
+        _ = self.wait(until: start + grace * 1.5) { database in
+            database.restrictAdmission(to: .closed)
+            database.abortHolder(after: grace, onlyIfIdle: Instant.now < start + grace)
+            return database.hasTransaction(usedWithin: grace)
+        }
+        // A writer may have begun just before the middle.
+        _ = self.wait(until: middle + grace) { $0.lockAge ?? grace < grace }
+    }
+
+    /// Returns `true` if no database is busy at some moment before `end`.
+    ///
+    /// - Parameter isBusy: Called for each database in each round.
+    private func wait(until end: Instant, while isBusy: (Database) -> Bool) -> Bool {
+        while true {
+            guard let busy = self.openDatabases.filter(isBusy).first else { return true }
+            guard Instant.now < end else { return false }
+            // Wait only briefly, because neither the lane nor a session signals when it becomes idle.
+            busy.settled.withLock { _ = busy.settled.wait(atMost: .milliseconds(2)) }
         }
     }
 
-    /// Does the same as ``pause(atMost:)``, but does not wait. ``isIdle`` becomes `true` when all writes have ended.
+    /// Does the same as ``pause(grace:atMost:)``, but does not wait. ``isIdle`` becomes `true` when all writes have ended.
     package func beginPause() {
         for database in self.openDatabases {
             database.pause()

@@ -9,7 +9,7 @@ import Testing
 
 /// A leadership transfer fails no short transaction after its BEGIN (rule 30).
 @Suite(.exclusive, .timeLimit(.minutes(3))) struct AdmissionTests {
-    @Test(arguments: ["BEGIN", "SAVEPOINT s", "BEGIN; INSERT INTO t VALUES (0)"], [false, true])
+    @Test(arguments: ["BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT s", "BEGIN; INSERT INTO t VALUES (0)"], [false, true])
     func beginWaitsForTheEndOfTheTransfer(sql: String, succeeds: Bool) throws {
         let time = ManualTime()
         let engine = try TestEngine { $0.time = { time.now } }
@@ -51,8 +51,8 @@ import Testing
         let (session, other) = (try engine.session(), try engine.session())
         try session.exec("CREATE TABLE t (a); BEGIN")
         let (database, isQuiet) = (session.session.database, Promise<Bool>())
-        #expect(startThread { isQuiet.fulfil(engine.engine.pause(atMost: .seconds(100))) })
-        while !database.state.withLock({ $0.admission.isClosed }) { sched_yield() }
+        #expect(startThread { isQuiet.fulfil(engine.engine.pause(grace: .seconds(100), atMost: .seconds(100))) })
+        while !database.state.withLock({ $0.admission.stage == .writers }) { sched_yield() }
         try other.exec("BEGIN IMMEDIATE")
         let insert = try session.prepare("INSERT INTO t VALUES (1)").statementID
         let response = try session.start(ExecRequest(statementID: insert))
@@ -70,7 +70,7 @@ import Testing
         try session.exec("PRAGMA busy_timeout = 100000; BEGIN")
         let response = try session.start(ExecSQLRequest(sql: "INSERT INTO t VALUES (1); COMMIT"))
         while !session.session.database.hasAdmittedWaiter { sched_yield() }
-        #expect(engine.engine.pause(atMost: .seconds(4)))
+        #expect(engine.engine.pause(grace: .seconds(1), atMost: .seconds(4)))
         _ = try TestSession.result(of: response)
         #expect(failure { try holder.exec("COMMIT") }?.outcome == .notCommitted)
         #expect(try session.query("SELECT a FROM t").rows == [[.integer(1)]])

@@ -213,8 +213,8 @@ import Testing
         // The engine notes the transaction only after the response.
         session.waitUntilIdle()
         let isQuiet = Promise<Bool>()
-        #expect(startThread { isQuiet.fulfil(engine.engine.pause(atMost: .seconds(100))) })
-        while !session.session.database.state.withLock({ $0.isPaused }) { sched_yield() }
+        #expect(startThread { isQuiet.fulfil(engine.engine.pause(grace: .seconds(100), atMost: .seconds(100))) })
+        while !session.session.database.state.withLock({ $0.admission.stage == .closed }) { sched_yield() }
         try session.exec("INSERT INTO t (a) VALUES (2); COMMIT")
         #expect(isQuiet.wait())
         #expect(try self.count(on: engine) == .integer(2))

@@ -122,7 +122,7 @@ import Testing
         }
         for database in engine.engine.openDatabases { database.hastenCheckpoint() }
         while engine.engine.parts.waitingCheckpoints.withLock({ $0 }) == 0 { usleep(1000) }
-        #expect(engine.engine.pause(atMost: .seconds(10)))
+        #expect(engine.engine.pause(grace: .seconds(1), atMost: .seconds(10)))
         engine.engine.resumeWrites()
         try engine.session("late").exec("CREATE TABLE t (a)", timeout: .seconds(10))
     }

@@ -34,6 +34,8 @@ struct EngineParts: Sendable {
     /// keeps pages in memory, so only one database at a time has this right.
     let postponement = Monitor<(database: ObjectIdentifier, end: Instant)?>(nil)
     let writeSessions = Monitor(WriteSessions())
+    /// Whether the node is about to stop, so that a new snapshot might not last until its client is done.
+    let refusesSnapshots: Monitor<Bool> = Monitor(false)
     let events: @Sendable (EngineEvent) -> Void
 
     /// The limit for the pages of a transaction, in bytes.
@@ -320,7 +322,7 @@ final class Database: AlarmTarget {
             state.term = term
             state.isPaused = false
         }
-        self.openAdmission()
+        self.releaseAdmission()
     }
 
     /// The newest term in which this node has been the leader. A proof of leadership counts only for snapshots that
@@ -330,16 +332,10 @@ final class Database: AlarmTarget {
     /// Returns `true` if this node is certainly the leader, and has not been elected again since `term`.
     func holdsLease(in term: Term) -> Bool { self.parts.replicator.holdsLease && self.newestTerm == term }
 
-    /// Stops admitting transactions. Open ones continue.
+    /// Stops admitting transactions, even those of a turn. Open ones continue.
     func pause() {
-        self.closeAdmission()
+        self.restrictAdmission(to: .closed)
         self.state.withLock { $0.isPaused = true }
-    }
-
-    /// Whether a paused database has a writer that has begun. The lane is checked first, because a lane that was idle
-    /// after the pause admits no other.
-    var hasActiveWriter: Bool {
-        !self.lane.isIdle || self.state.withLock { $0.queue.holder != nil } && !self.lane.isHalted
     }
 
     var isLeading: Bool { self.state.withLock { $0.term != nil } }
@@ -358,7 +354,7 @@ final class Database: AlarmTarget {
 
     func resumeWrites() {
         self.state.withLock { $0.isPaused = false }
-        self.openAdmission()
+        self.releaseAdmission()
         self.lane.wake()
     }
 
@@ -435,7 +431,7 @@ final class Database: AlarmTarget {
                 session.abortTransaction(because: .overlayLost(loss), includingAutocommit: session.number == writer)
             }
         }
-        if !self.isLeading { self.openAdmission() }
+        if !self.isLeading { self.releaseAdmission() }
         self.dropAbandonedParts()
         if lost != nil { self.releaseUnusedSpace() }
         self.lane.wake()

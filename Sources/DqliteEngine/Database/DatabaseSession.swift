@@ -11,6 +11,10 @@ protocol DatabaseSession: AnyObject, Sendable {
     var idleSince: Instant? { get }
     /// See ``SessionStateMachine/snapshotStart``.
     var snapshotStart: Instant? { get }
+    /// Whether the session has a ``HeldSnapshot`` that is open.
+    var holdsSnapshot: Bool { get }
+    /// Returns `true` if a request is running, or has ended within `time`.
+    func wasUsed(within time: Duration) -> Bool
     /// Describes the session, except for its part in the write lock.
     func report(now: Instant, withStatement: Bool) -> SessionReport
     func writeLockGranted(_ ticket: WriterQueue.Ticket)

@@ -2,6 +2,7 @@ internal import CDqliteSQLite
 internal import CReplicaPager
 internal import DqliteProtocol
 internal import DqliteRaft
+internal import DqliteThreads
 internal import Synchronization
 
 /// A snapshot of the committed view that a session keeps between its requests, and the pages that it reads from it.
@@ -50,6 +51,7 @@ final class HeldSnapshot: Sendable {
             guard connection.isInAutocommit else { return }
             throw EngineError(code: FailureCode.abortRollback, message: "an earlier error has closed the snapshot")
         }
+        if self.database.parts.refusesSnapshots.withLock({ $0 }) { throw .isLeaving }
         self.database.watchers.withLock { $0.beginReading(self.session) }
         try connection.execute("BEGIN")
         // The pager does not see reads from SQLite's cache.

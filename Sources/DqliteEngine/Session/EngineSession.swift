@@ -317,6 +317,12 @@ extension EngineSession: DatabaseSession {
     var cannotWait: Bool { self.state.withLock { $0.machine.cannotWait } }
     var idleSince: Instant? { self.state.withLock { $0.machine.idleSince } }
     var snapshotStart: Instant? { self.runner.snapshot.start ?? self.state.withLock { $0.machine.snapshotStart } }
+    var holdsSnapshot: Bool { self.runner.snapshot.start != nil }
+
+    func wasUsed(within time: Duration) -> Bool {
+        let now: Instant = self.clock.now
+        return self.state.withLock { !$0.machine.isIdle || $0.machine.lastUse.map { $0 + time > now } == true }
+    }
 
     func writeLockGranted(_ ticket: WriterQueue.Ticket) {
         self.act { $0.writeLockGranted(ticket, now: self.clock.now) }

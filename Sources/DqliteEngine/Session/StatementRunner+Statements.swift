@@ -52,14 +52,11 @@ extension StatementRunner {
                 }
             case .writeLock:
                 try self.checkAbandonedTransaction(before: self.current.statement, on: self.current.connection)
-                if self.beginsWithoutWriteLock {
-                    self.isAdmitted = self.database.admit(self.number)
-                    if !self.isAdmitted { return .waits(.transfer) }
-                }
                 if let ticket = try self.acquireWriteLock() {
                     execution.stage = .awaitsWriteLock
                     return .waitsForWriteLock(ticket)
                 }
+                guard try self.passesAdmission() else { return .waits(.transfer) }
                 execution.stage = .ready
             case .awaitsWriteLock:
                 self.holdsWriteLock = true
@@ -133,11 +130,22 @@ extension StatementRunner {
         return (statement, connection)
     }
 
-    /// Whether the current statement is BEGIN DEFERRED, or another that could begin such a transaction.
-    private var beginsWithoutWriteLock: Bool {
+    /// Returns `false` if the current statement would begin a transaction, and has to wait for the end of a transfer.
+    private func passesAdmission() throws(EngineError) -> Bool {
         let traits = self.current.statement.traits
-        return traits.contains(.isTransactionControl) && traits.isDisjoint(with: [.writes, .mayCommit])
-            && !self.isInTransaction && !self.holdsWriteLock && !self.isOnCopy
+        let begins: Bool = traits.contains(.isTransactionControl) && !traits.contains(.mayCommit)
+        guard !self.isOnCopy, self.holdsWriteLock ? !self.isAdmitted : begins && !self.isInTransaction else {
+            return true
+        }
+        let start: Admission.Start =
+            !self.holdsWriteLock ? .deferredTransaction : begins ? .lockingTransaction : .statement
+        self.isAdmitted = try self.database.admit(self.number, to: start)
+        if !self.isAdmitted {
+            // Those behind it in the queue may have begun.
+            self.releaseWriteLockUnlessWriting()
+            self.running.lockRequests = 0
+        }
+        return self.isAdmitted
     }
 
     private func beginProgress(of statement: Statement, on connection: Connection) {

@@ -77,8 +77,8 @@ extension DqliteNode {
     public func stateChanges() -> AsyncStream<State> { self.watchers.state.watch() }
 
     /// Transfers leadership from this node to another voter. Running writes are committed first. Open transactions
-    /// are rolled back unless they end within a quarter of the election timeout. The call returns when the new
-    /// leader serves clients.
+    /// are rolled back if they have been idle for two seconds, or do not end within three. The call returns when the
+    /// new leader serves clients.
     ///
     /// - Parameter id: The new leader, or `nil` for the voter with the most complete log.
     /// - Throws: ``DqliteNodeError/Code/cluster`` if this node is not the leader, or if no other voter has taken over.

@@ -228,10 +228,10 @@ public final class DqliteNode: Service {
                 }
                 await self.serve(member, clients, at: bound, with: duties)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
-                if member.state.current.failure == nil {
-                    if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
-                    await member.changes.stepDown()
-                }
+                let isPlanned: Bool = Task.isShuttingDownGracefully && member.state.current.failure == nil
+                if isPlanned { await self.leaderWork.stop() }
+                let end: ContinuousClock.Instant = .now + self.configuration.timeouts.shutdown
+                if member.state.current.failure == nil { await member.finishTransactions(isPlanned: isPlanned) }
                 if let storage { await member.backup.checkAsFollower(in: storage) }
                 self.outage.begin(after: member)
                 self.member.withLock { $0 = nil }
@@ -241,7 +241,7 @@ public final class DqliteNode: Service {
                     if member.state.current.failure == nil {
                         group.addTask { await member.backup.status.storeChanges(within: .seconds(5)) }
                     }
-                    await self.shutDown(socket, connections)
+                    await self.shutDown(socket, connections, of: member, by: end)
                     group.cancelAll()
                 }
                 member.backup.status.change { $0.isEnding = true }
@@ -316,11 +316,14 @@ public final class DqliteNode: Service {
         return (.hostname(ipAddress, port: port), advertised.description)
     }
 
-    private func shutDown(_ socket: ListeningSocket, _ connections: Connections) async {
+    private func shutDown(
+        _ socket: ListeningSocket, _ connections: Connections, of member: Member, by end: ContinuousClock.Instant
+    ) async {
         let loop = socket.channel.eventLoop
-        let limit = TimeAmount(self.configuration.timeouts.shutdown)
+        let limit = TimeAmount(max(.zero, end - .now))
         await socket.close()
         connections.shutDown(.drain)
+        member.engines.engine?.refuseTransactions()
         // Interrupted requests end quickly. A connection stays open only if its client does not read, so close it after
         // another second.
         let interrupt = loop.scheduleTask(in: limit) { connections.shutDown(.interrupt) }

@@ -228,6 +228,16 @@ final class Member: Sendable {
             && self.start.configurations.last?.configuration.servers.count ?? 1 > 1
     }
 
+    /// Transfers the leadership before the member stops. In a planned stop, also waits for the transactions and snapshots
+    /// of its clients (rule 30).
+    func finishTransactions(isPlanned: Bool) async {
+        guard isPlanned, !Task.isCancelled else { return await self.changes.stepDown(grace: self.changes.shortGrace) }
+        // Each of the two steps can take twice this time.
+        let grace: Duration = min(Engine.grace, self.configuration.timeouts.shutdown / 4)
+        await self.changes.stepDown(grace: grace)
+        if !Task.isCancelled { try? await blocking { self.engines.engine?.prepareToStop(grace: grace) } }
+    }
+
     /// Stops all parts, and waits for their threads. Blocks on disk I/O.
     func end() {
         self.uploads.stop()

@@ -232,7 +232,7 @@ final class FakeCluster: Cluster {
         case .member(.assign(let id, _)), .member(.move(let id, _, _, _)), .member(.remove(let id)),
             .member(.place(let id, _, _)), .member(.replace(let id, _)):
             completion(.failure(EngineError(RaftError.unknownServer(id))))
-        case .transfer(let target): completion(.failure(EngineError(RaftError.invalidTransferTarget(target))))
+        case .transfer(let target, _): completion(.failure(EngineError(RaftError.invalidTransferTarget(target))))
         }
     }
 

@@ -15,10 +15,13 @@ struct MemberChanges: Sendable {
     let work: LeaderWork
     let backup: Watchers<BackupStatus>
 
+    /// The time for open transactions if the transfer is urgent, because clients wait for another leader.
+    var shortGrace: Duration { self.consensus.electionTimeout / 4 }
+
     /// Makes a change that a client has requested.
     func make(_ change: ClusterChange) async throws(EngineError) {
         switch change {
-        case .transfer(let target): try await self.handOver(to: target)
+        case .transfer(let target, _): try await self.handOver(to: target)
         case .member(let member):
             try await self.checkKeepsMajority(member)
             try await self.member.driver.make(change)
@@ -52,22 +55,22 @@ struct MemberChanges: Sendable {
     }
 
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
-    func transferLeadership(to target: NodeID? = nil) async throws(EngineError) {
+    func transferLeadership(to target: NodeID? = nil, grace: Duration = Engine.grace) async throws(EngineError) {
         await self.backup.storeChanges(within: .seconds(2))
         let result = await self.work.pausing { () -> Result<Void, EngineError> in
             await withCheckedContinuation { continuation in
-                self.member.driver.change(.transfer(target)) { continuation.resume(returning: $0) }
+                self.member.driver.change(.transfer(target, grace: grace)) { continuation.resume(returning: $0) }
             }
         }
         try result.get()
     }
 
     /// Transfers leadership before a leader stops, so that clients learn the outcome of their writes.
-    func stepDown() async {
+    func stepDown(grace: Duration) async {
         guard self.member.driver.view.role == .leader, !self.member.isAlone else { return }
         do throws(EngineError) {
             try await self.waitUntilApplied(by: nil)
-            try await self.transferLeadership()
+            try await self.transferLeadership(grace: grace)
             // The next request of a client is rejected with "not leader", which is clearer than a closed connection.
             try? await Task.sleep(for: Self.stepDownPause)
         } catch {

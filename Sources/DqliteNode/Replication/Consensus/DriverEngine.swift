@@ -11,8 +11,10 @@ package protocol DriverEngine: AnyObject, Sendable {
     func hastenCheckpoints(through index: LogIndex)
     /// Lets the engine finish its transactions. Does not block.
     ///
-    /// - Parameter completion: Receives `true` if they have ended within `limit`.
-    func pauseWrites(atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void)
+    /// - Parameter completion: Receives `true` if they have ended in time; see ``Engine/pause(grace:atMost:)``.
+    func pauseWrites(
+        grace: Duration, atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void
+    )
     /// Admits transactions again.
     func resumeWrites()
 }
@@ -32,8 +34,12 @@ extension EngineSlot: DriverEngine {
 
     func hastenCheckpoints(through index: LogIndex) { self.engine?.hastenCheckpoints(through: index) }
 
-    func pauseWrites(atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void) {
-        if !threads.start({ completion(self.engine?.pause(atMost: limit) ?? false) }) { completion(false) }
+    func pauseWrites(
+        grace: Duration, atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void
+    ) {
+        if !threads.start({ completion(self.engine?.pause(grace: grace, atMost: limit) ?? false) }) {
+            completion(false)
+        }
     }
 
     func resumeWrites() { self.engine?.resumeWrites() }

@@ -111,8 +111,8 @@ package struct RaftCore: Sendable {
     package struct Actions {
         package var done: [@Sendable () -> Void] = []
         package var view: ClusterView?
-        /// Whether the engine must finish its transactions. Report the result with ``Event/quiesced(_:)``.
-        package var pausesWrites = false
+        /// The engine must finish its transactions, which get this time. Report the result with ``Event/quiesced(_:)``.
+        package var pausesWrites: Duration?
         /// Whether to let the engine accept transactions again.
         package var resumesWrites = false
         /// The reason why the node must stop, or `nil` if it can continue.
@@ -281,7 +281,7 @@ package struct RaftCore: Sendable {
         case .read(let completion): self.read(completion)
         case .readers(let node, let completion): self.read(for: node, now: now, completion)
         case .change(.member(let change), let done): self.begin(change, done)
-        case .change(.transfer(let target), let done): self.beginTransfer(to: target, done)
+        case .change(.transfer(let target, let grace), let done): self.beginTransfer(to: target, grace: grace, done)
         case .form(let configuration): self.raft.form(configuration)
         case .quiesced(let isQuiet): self.quiesced(isQuiet, now: now)
         case .stream(let number, let start): self.streams[number] = start

@@ -318,8 +318,9 @@ package final class RaftDriver: Replicator {
             if isNewest { self.delegate.viewChanged(view) }
         }
         if actions.resumesWrites { self.engines.resumeWrites() }
-        if actions.pausesWrites {
-            self.engines.pauseWrites(atMost: self.settings.electionTimeout, on: self.threads) { [weak self] in
+        if let grace = actions.pausesWrites {
+            self.engines.pauseWrites(grace: grace, atMost: self.settings.electionTimeout, on: self.threads) {
+                [weak self] in
                 self?.append(.quiesced($0))
             }
         }

@@ -43,7 +43,9 @@ extension NodeDatabase {
     /// The index of the last applied entry.
     var applied: LogIndex { self.node.driver.applier.applied }
 
-    func pauseWrites(atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void) {
+    func pauseWrites(
+        grace: Duration, atMost limit: Duration, on threads: ThreadOwner, completion: @escaping @Sendable (Bool) -> Void
+    ) {
         let end = self.cluster.now + VirtualTime(limit)
         func poll() {
             if self.isQuiet || self.cluster.now >= end { return completion(self.isQuiet) }
