@@ -69,7 +69,7 @@ static int order_with_lock(struct buyer *buyer) {
 }
 
 static int order_optimistically(struct buyer *buyer) {
-    return dqlite_client_optimistic(buyer->client, buyer->batch, run_queries, buyer);
+    return dqlite_client_optimistic_repeatable(buyer->client, buyer->batch, run_queries, buyer);
 }
 
 static int order_as_batch(struct buyer *buyer) {

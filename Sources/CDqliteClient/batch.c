@@ -138,7 +138,17 @@ static int receive_outputs(dqlite_client_batch *batch, Dqlite__Response *part) {
     }
 }
 
-int dqlc_batch_run(dqlite_client_batch *batch, struct dqlc_reads reads) {
+// Returns whether the batch is safe to repeat even after a part of its result has arrived.
+static bool only_reads(const dqlite_client_batch *batch) {
+    if (batch->client->transaction.session || batch->client->local_lag >= 0) return false;
+    for (size_t index = 0; index < batch->count; index++) {
+        if (!dqlc_sql_scan(batch->statements[index]->sql).only_reads) return false;
+    }
+    return true;
+}
+
+// Sets `*is_cut_off` if a failover has ended the result of a batch that only reads.
+static int run_once(dqlite_client_batch *batch, struct dqlc_reads reads, bool *is_cut_off) {
     dqlite_client *client = batch->client;
     forget_outputs(batch);
     if (!(batch->outputs = calloc(batch->count + 1, sizeof *batch->outputs))) return dqlc_fail_memory(&client->error);
@@ -156,15 +166,29 @@ int dqlc_batch_run(dqlite_client_batch *batch, struct dqlc_reads reads) {
         request.body_case = DQLITE__REQUEST__BODY_OPTIMISTIC_BATCH;
         request.optimistic_batch = &optimistic;
     }
-    struct dqlc_sql_traits traits = {.only_reads = reads.count > 0 && batch->count == 0};
+    struct dqlc_sql_traits traits = {.only_reads = only_reads(batch)};
     Dqlite__Response *part;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &part);
-    if (status == DQLITE_CLIENT_OK) status = receive_outputs(batch, part);
+    if (status == DQLITE_CLIENT_OK) {
+        status = receive_outputs(batch, part);
+        *is_cut_off = status != DQLITE_CLIENT_OK && traits.only_reads && dqlite_client_error_is_temporary(client);
+    }
     if (status == DQLITE_CLIENT_OK) return status;
     forget_outputs(batch);
     if (client->error.failed_statement <= batch->count)
         batch->failed_statement = (int)client->error.failed_statement - 1;
     return status;
+}
+
+int dqlc_batch_run(dqlite_client_batch *batch, struct dqlc_reads reads) {
+    dqlite_client *client = batch->client;
+    for (int64_t deadline = client->call.deadline, backoff = 0;;) {
+        bool is_cut_off = false;
+        int status = run_once(batch, reads, &is_cut_off);
+        if (!is_cut_off) return status;
+        client->call = (struct dqlc_call){.deadline = deadline};
+        if (!dqlc_back_off(client, &backoff)) return dqlc_give_up(client);
+    }
 }
 
 int dqlite_client_batch_run(dqlite_client_batch *batch) {

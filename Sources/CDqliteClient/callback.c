@@ -1,4 +1,4 @@
-// Transactions whose statements are in a callback, so that the client can repeat them (rule 87).
+// Transactions whose statements are in a callback, which runs once unless the program has said otherwise (rule 87).
 #include "internal.h"
 
 #include <unistd.h>
@@ -142,6 +142,7 @@ run_once(dqlite_client *client, bool writes, dqlite_client_callback *callback, v
     if (status != DQLITE_CLIENT_OK) return status;
     pid_t process = client->process;
     client->callback.only_reads = !writes;
+    client->callback.has_started = true;
     int value = call(client, callback, context);
     if (getpid() == process) {
         status = conclude(client, writes, value, is_final);
@@ -164,12 +165,22 @@ static int repeat(dqlite_client *client, bool writes, dqlite_client_callback *ca
         if (status == DQLITE_CLIENT_OK || is_final || !dqlite_client_error_is_temporary(client)) return status;
         dqlc_restore_counts(client);
         if (client->gives_up_if_locked && client->error.sqlite_code == DQLC_BUSY) return status;
+        if (client->callback.has_started && !client->callback.is_repeatable) {
+            dqlc_add_advice(&client->error, "; nothing was stored, and the callback is not repeatable");
+            return status;
+        }
+        // The next run would begin with a setting that this one has made in its middle.
+        if (client->callback.has_changed_setting) {
+            dqlc_add_advice(&client->error, "; nothing was stored, and the callback has changed a setting");
+            return status;
+        }
         client->call = (struct dqlc_call){.deadline = deadline};
         if (!dqlc_back_off(client, &backoff)) return dqlc_give_up(client);
     }
 }
 
-static int transact(dqlite_client *client, bool writes, dqlite_client_callback *callback, void *context) {
+int dqlc_transact(
+    dqlite_client *client, bool writes, bool is_repeatable, dqlite_client_callback *callback, void *context) {
     if (client->callback.depth > 0) {
         // The outer callback may still return the code of an earlier error.
         struct dqlc_error earlier = client->error;
@@ -185,16 +196,24 @@ static int transact(dqlite_client *client, bool writes, dqlite_client_callback *
     }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    client->callback.is_active = true;
+    client->callback = (struct dqlc_callback){.is_active = true, .is_repeatable = is_repeatable};
     status = repeat(client, writes, callback, context);
     client->callback = (struct dqlc_callback){0};
     return status;
 }
 
 int dqlite_client_write(dqlite_client *client, dqlite_client_callback *callback, void *context) {
-    return transact(client, true, callback, context);
+    return dqlc_transact(client, true, false, callback, context);
+}
+
+int dqlite_client_write_repeatable(dqlite_client *client, dqlite_client_callback *callback, void *context) {
+    return dqlc_transact(client, true, true, callback, context);
 }
 
 int dqlite_client_read(dqlite_client *client, dqlite_client_callback *callback, void *context) {
-    return transact(client, false, callback, context);
+    return dqlc_transact(client, false, false, callback, context);
+}
+
+int dqlite_client_read_repeatable(dqlite_client *client, dqlite_client_callback *callback, void *context) {
+    return dqlc_transact(client, false, true, callback, context);
 }

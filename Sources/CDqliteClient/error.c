@@ -78,7 +78,8 @@ bool dqlc_is_about_leader(const struct dqlc_error *error) {
 bool dqlc_may_pass(const struct dqlc_error *error) {
     if (error->is_mismatch || error->is_overload || error->is_lasting) return false;
     return dqlc_is_about_leader(error) || error->code == DQLITE_CLIENT_NO_LEADER ||
-           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY;
+           error->code == DQLITE_CLIENT_TRANSACTION_ENDED || (error->sqlite_code & 0xff) == DQLC_BUSY ||
+           error->sqlite_code == DQLC_CHANGED_READ;
 }
 
 int dqlite_client_error_code(const dqlite_client *client) {

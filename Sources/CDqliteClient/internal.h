@@ -37,7 +37,7 @@ enum {
 };
 
 // The codes of failures that several files need. See "Failures" in docs/protocol.md.
-enum { DQLC_BUSY = 5, DQLC_INTERRUPT = 9 };
+enum { DQLC_BUSY = 5, DQLC_INTERRUPT = 9, DQLC_CHANGED_READ = 1300 };
 
 // MARK: error.c
 
@@ -204,12 +204,19 @@ Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t 
 
 // What SQL can leave in its session. The node reports only that a session has changed, and not what.
 struct dqlc_settings {
-    // Whether it has a PRAGMA, but no TEMP object, and no setting that statements depend on.
+    // Whether it has a PRAGMA, but neither of the next two.
     bool are_dispensable;
-    // Whether it has such a setting, and whether it has one that affects only speed and waiting.
-    bool has_needed, has_hint;
-    // Whether it may create a TEMP object, and whether it has the word DROP.
-    bool has_temporary, may_drop;
+    // Whether it has a PRAGMA with a value that is not known to be harmless, and whether it may create a TEMP object.
+    bool has_needed, has_temporary;
+    // Whether it has a PRAGMA that should last as long as the session does, but that a new session may lack.
+    bool has_hint;
+    // Whether the node should be asked for TEMP objects afterward.
+    bool may_drop, may_hide_temporary;
+    // Whether the SQL is one PRAGMA that leaves nothing for a new session, and whether that is PRAGMA data_version.
+    bool is_transient, is_data_version;
+    // If the SQL is one other PRAGMA with a value, its text without comments around it. This points into the SQL.
+    const char *assignment;
+    size_t assignment_size;
 };
 
 struct dqlc_sql_traits {
@@ -227,8 +234,8 @@ struct dqlc_sql_traits {
     bool changes_rows, may_return_rows;
     // Whether the first statement may wait for the write lock and has no rows, like BEGIN or CREATE.
     bool locks_without_rows;
-    // Whether the text has the word IMMEDIATE or EXCLUSIVE.
-    bool may_begin_with_lock;
+    // Whether the text is a single BEGIN, and whether it has the word IMMEDIATE or EXCLUSIVE.
+    bool only_begins, may_begin_with_lock;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
     bool is_script;
     // Whether it sets PRAGMA foreign_keys to anything but ON.
@@ -241,6 +248,8 @@ struct dqlc_sql_traits {
 const char *dqlc_sql_first_token(const char *sql, size_t *size);
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
+// Returns the position after the first part of a script. Each PRAGMA outside of the script's transactions is a part.
+const char *dqlc_sql_skip_part(const char *sql);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
 // Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns the highest index of
 // a parameter, or -1 without memory.
@@ -286,6 +295,8 @@ struct dqlc_transaction {
     bool is_rolled_back, is_in_doubt;
     // Whether a request has failed, and the node has not said since then whether the transaction is open.
     bool misses_end;
+    // Whether it has run nothing but its BEGIN.
+    bool is_unused;
     // Whether dqlc_begin() has found nothing in the session that a new one would lack.
     bool has_begun_empty;
     // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
@@ -296,6 +307,10 @@ struct dqlc_transaction {
 struct dqlc_callback {
     // Whether such a call is running, and whether its innermost callback may only read.
     bool is_active, only_reads;
+    // Whether the outermost callback may run again, and whether it has been called.
+    bool is_repeatable, has_started;
+    // Whether it has changed a setting that a new session gets too.
+    bool has_changed_setting;
     // The number of nested callbacks that are running.
     int depth;
 };
@@ -311,14 +326,18 @@ struct dqlc_counts {
 struct dqlc_renewal {
     // The SQL that begins each session, or NULL if the program has given none.
     char *setup;
+    // The later PRAGMAs that have changed a session with a setup, each with a semicolon, or NULL.
+    char *pragmas;
+    // The last result of PRAGMA data_version, and the number that this session adds to the node's results.
+    int64_t data_version, data_version_base;
     // The last report of the node.
     Dqlite__SessionState state;
     // Whether the session may hold something that its setup does not restore.
     bool holds_more;
     // Whether it has a setting that lasts, but does not prevent a renewal.
     bool holds_hint;
-    // Whether it holds more than TEMP objects, and whether it may have dropped the last of those.
-    bool holds_setting, may_be_empty;
+    // Whether it holds more than TEMP objects, and whether only the node knows if it has one of those.
+    bool holds_setting, needs_check;
     // Whether the session still has the counts of a lost attempt, instead of those of `state`.
     bool needs_counts;
     // Whether an earlier call may have turned foreign keys off, although the program has not asked for a session.
@@ -356,7 +375,7 @@ struct dqlite_client {
     struct dqlc_renewal renewal;
     struct dqlc_transaction transaction;
     struct dqlc_callback callback;
-    // The state of dqlite_client_optimistic(), or NULL.
+    // The state of an optimistic transaction, or NULL.
     struct dqlc_optimistic *optimistic;
     // The maximum lag of local reads in milliseconds, or -1 if the client uses the leader.
     int64_t local_lag;
@@ -500,6 +519,9 @@ void dqlc_undo_readers(dqlite_client *client);
 
 // MARK: callback.c
 
+// Runs dqlite_client_write() or dqlite_client_read(), or their repeatable form.
+int dqlc_transact(
+    dqlite_client *client, bool writes, bool is_repeatable, dqlite_client_callback *callback, void *context);
 // Fails unless the running callback may send this request.
 int dqlc_check_callback(dqlite_client *client, struct dqlc_sql_traits traits);
 // Sets the error "a callback cannot <action>".
@@ -515,7 +537,9 @@ bool dqlc_acts_like_sqlite(const dqlite_client *client);
 const char *dqlc_tie_to_session(const dqlite_client *client);
 // Returns whether the session would still hold something that a new one lacks, if its transaction rolled back.
 bool dqlc_holds_more(const dqlite_client *client);
-// Lets the session renew itself again if the node finds no TEMP object in it. Call this after a successful call.
+// Returns whether a query may have another result in the session than outside of it. A wrong answer costs only time.
+bool dqlc_may_change_results(const dqlite_client *client);
+// Asks the node whether the session has a TEMP object, if a call has left that open.
 void dqlc_check_temporary(dqlite_client *client);
 // Replaces the client's session with a new one.
 int dqlc_replace_session(dqlite_client *client);
@@ -525,13 +549,21 @@ bool dqlc_has_lost_session(const dqlite_client *client);
 // Makes the connection carry the client's session. Runs the setup of a new one.
 int dqlc_open_session(dqlite_client *client);
 // Records the node's report on the session. `state` is NULL if a request may have had effects that it has not reported.
-void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state);
+void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state, bool has_succeeded);
+// Changes a result of PRAGMA data_version so that it differs from all results in earlier sessions.
+void dqlc_continue_data_version(dqlite_client *client, Dqlite__Value *value);
 // Sets the error for a lost session. `cause` is the error with which the call has noticed that, or NULL.
 int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause);
 // Makes the request of a call part of the client's session. Call this before dqlc_lock().
 int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits);
 // Returns the result of such a call, whose request has ended with `status`.
 int dqlc_leave_session(dqlite_client *client, int status);
+
+// MARK: pragmas.c
+
+// Adds a PRAGMA to those that follow the setup in a new session. Returns false if it does not fit.
+bool dqlc_keep_pragma(dqlite_client *client, const char *text, size_t size);
+void dqlc_forget_pragmas(dqlite_client *client);
 
 // MARK: counts.c
 

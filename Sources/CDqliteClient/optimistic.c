@@ -1,13 +1,11 @@
 // Transactions that read without the write lock, and let the leader check their reads with their writes (rule 69).
 #include "internal.h"
 
-// See "Failures" in docs/protocol.md.
-enum { CHANGED_READ = 1300 };
-
 struct dqlc_optimistic {
     dqlite_client_batch *writes;
     dqlite_client_optimistic_callback *callback;
     void *context;
+    bool is_repeatable;
     // The result of the callback's last run, and the error that describes it.
     int value;
     struct dqlc_error error;
@@ -112,7 +110,7 @@ static int run_without_lock(dqlite_client *client, void *context) {
 static int read_snapshot(dqlite_client *client, struct dqlc_optimistic *run) {
     client->optimistic = run;
     run->is_recording = true;
-    int status = dqlite_client_read(client, run_without_lock, run);
+    int status = dqlc_transact(client, false, run->is_repeatable, run_without_lock, run);
     run->is_recording = false;
     client->optimistic = NULL;
     return status;
@@ -130,16 +128,31 @@ static bool can_be_checked(const struct dqlc_optimistic *run) {
 static bool needs_lock(const dqlite_client *client) {
     const struct dqlc_error *error = &client->error;
     if (error->outcome != DQLITE_CLIENT_NOT_COMMITTED) return false;
-    return error->sqlite_code == CHANGED_READ || error->code == DQLITE_CLIENT_TOO_BIG;
+    return error->sqlite_code == DQLC_CHANGED_READ || error->code == DQLITE_CLIENT_TOO_BIG;
+}
+
+// The callback's own error may rest on outdated rows, so it can only be a part of the message.
+static int fail_unchecked(dqlite_client *client, const struct dqlc_optimistic *run) {
+    bool has_error = run->value > DQLITE_CLIENT_OK;
+    return dqlc_fail(
+        &client->error, DQLITE_CLIENT_MISUSE,
+        "the leader cannot check this optimistic transaction, because a query has failed or was not read to its end, "
+        "or because it has more than %d statements; change that, or make it repeatable%s%s",
+        DQLC_MAXIMUM_BATCH, has_error ? "; the last error was: " : "", has_error ? run->error.message : "");
 }
 
 // Sets `*status` and returns true, unless the callback has to run with the lock.
 static bool try_without_lock(dqlite_client *client, struct dqlc_optimistic *run, int *status) {
     if ((*status = read_snapshot(client, run)) != DQLITE_CLIENT_OK) return true;
-    if (!can_be_checked(run)) return false;
+    if (!can_be_checked(run)) {
+        *status = fail_unchecked(client, run);
+        return !run->is_repeatable;
+    }
     if (run->reads.count > 0 || dqlc_batch_count(run->writes) > 0) {
         if ((*status = dqlc_enter(client)) != DQLITE_CLIENT_OK) return true;
-        if ((*status = dqlc_batch_run(run->writes, run->reads)) != DQLITE_CLIENT_OK) return !needs_lock(client);
+        if ((*status = dqlc_batch_run(run->writes, run->reads)) != DQLITE_CLIENT_OK) {
+            return !run->is_repeatable || !needs_lock(client);
+        }
     }
     if ((*status = run->value) != DQLITE_CLIENT_OK) {
         client->error = run->error;
@@ -148,15 +161,27 @@ static bool try_without_lock(dqlite_client *client, struct dqlc_optimistic *run,
     return true;
 }
 
-int dqlite_client_optimistic(
-    dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context) {
-    struct dqlc_optimistic run = {.writes = writes, .callback = callback, .context = context};
+static int transact(dqlite_client *client, struct dqlc_optimistic run) {
+    // In a transaction, and for a client that cannot write, dqlc_transact() decides what happens.
+    bool takes_lock = client->transaction.session || client->local_lag >= 0;
+    // A snapshot lacks the session's state, so its results could differ from those of the check in every attempt.
+    if (!run.is_repeatable && dqlc_may_change_results(client)) takes_lock = true;
     int status;
-    // In a transaction, and for a client that cannot write, dqlite_client_write() decides what happens.
-    if (client->transaction.session || client->local_lag >= 0 || !try_without_lock(client, &run, &status)) {
-        status = dqlite_client_write(client, run_with_lock, &run);
+    if (takes_lock || !try_without_lock(client, &run, &status)) {
+        status = dqlc_transact(client, true, run.is_repeatable, run_with_lock, &run);
     }
     forget_reads(&run);
     free(run.reads.items);
     return status;
+}
+
+int dqlite_client_optimistic_once(
+    dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context) {
+    return transact(client, (struct dqlc_optimistic){.writes = writes, .callback = callback, .context = context});
+}
+
+int dqlite_client_optimistic_repeatable(
+    dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context) {
+    struct dqlc_optimistic run = {.writes = writes, .callback = callback, .context = context, .is_repeatable = true};
+    return transact(client, run);
 }

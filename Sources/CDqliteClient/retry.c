@@ -4,7 +4,7 @@
 #include "internal.h"
 
 // See "Failures" in docs/protocol.md.
-enum { NO_RECEIPT = 1100 };
+enum { BUSY_SNAPSHOT = 517, NO_RECEIPT = 1100 };
 // The age in milliseconds at which the client asks for a newer applied index before a write.
 enum { MAXIMUM_INDEX_AGE = 10000 };
 
@@ -70,6 +70,7 @@ static int exchange(dqlite_client *client, Dqlite__Request *request, Dqlite__Res
 int dqlc_run_first(dqlite_client *client, Dqlite__Request *request, Dqlite__Response__BodyCase expected) {
     struct dqlc_call call = client->call;
     client->call.is_idempotent = true;
+    client->call.settings = (struct dqlc_settings){0};
     client->call.expected = expected;
     Dqlite__Response *response;
     int status = exchange(client, request, &response);
@@ -209,6 +210,25 @@ static void check_transaction(dqlite_client *client) {
     client->error = error;
 }
 
+// A connection reads the settings of a virtual table when it first compiles a statement for it. A deferred transaction
+// then has a snapshot before its first write, which fails if it has to wait. In SQLite, that happens once, but here it
+// would happen after each failover. The program has seen nothing of that snapshot, so the transaction can begin again.
+static int begin_again(dqlite_client *client, Dqlite__Request *write, Dqlite__Response **response) {
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = "ROLLBACK; BEGIN";
+    Dqlite__Request request = DQLITE__REQUEST__INIT;
+    request.session_id = client->session;
+    request.wants_end = request.wants_session_state = true;
+    request.sends_heartbeats = write->sends_heartbeats;
+    request.body_case = DQLITE__REQUEST__BODY_EXEC_SQL;
+    request.exec_sql = &exec;
+    int status = dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_RESULT);
+    if (status != DQLITE_CLIENT_OK) return status;
+    client->transaction.cause.code = DQLITE_CLIENT_OK;
+    dqlc_restore_counts(client);
+    return repeat(client, write, response);
+}
+
 static int run_once(
     dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits, Dqlite__Response__BodyCase expected,
     Dqlite__Response **response) {
@@ -234,6 +254,15 @@ static int run_once(
     dqlc_lock(client);
     if (request->in_transaction) request->sends_heartbeats = client->link && client->link->needs_heartbeats;
     status = repeat(client, request, response);
+    if (status != DQLITE_CLIENT_OK && client->error.sqlite_code == BUSY_SNAPSHOT && transaction->is_unused &&
+        !traits.is_script && !client->call.cancellation && client->link) {
+        status = begin_again(client, request, response);
+    }
+    // A PRAGMA can take effect while it is prepared, and end with the transaction.
+    bool has_pragma = traits.settings.are_dispensable || traits.settings.has_needed;
+    if (expected != DQLITE__RESPONSE__BODY_STATEMENT || has_pragma || status != DQLITE_CLIENT_OK) {
+        transaction->is_unused = !had_transaction && transaction->session && traits.only_begins;
+    }
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !transaction->is_rolled_back;
     bool is_connected = client->link && !dqlc_has_left_session(client);
     if (has_failed && is_inside && is_connected && !client->call.has_end) check_transaction(client);

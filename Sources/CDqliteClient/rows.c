@@ -68,6 +68,8 @@ int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, siz
 static int check_part(dqlite_client_stmt *stmt, Dqlite__RowsResponse *rows) {
     if (!rows->more) dqlc_record_digest(stmt->client, rows);
     stmt->client->receiver = rows->more ? stmt : NULL;
+    if (stmt->traits.settings.is_data_version && rows->n_values == 1)
+        dqlc_continue_data_version(stmt->client, rows->values[0]);
     return dqlc_check_rows(stmt->client, rows, stmt->column_count);
 }
 
@@ -195,7 +197,7 @@ static int check_reader(dqlite_client_stmt *stmt) {
         dqlc_reset_quietly(stmt);
         return DQLITE_CLIENT_OK;
     }
-    if (client->callback.depth > 0 && stmt->depth == 0) {
+    if (client->callback.depth > 0 && client->callback.is_repeatable && stmt->depth == 0) {
         return dqlc_fail(
             &client->error, DQLITE_CLIENT_MISUSE,
             "the statement has started outside the callback, so a second run would miss rows; reset it first");

@@ -2,7 +2,7 @@
 //
 // The node says after each statement whether a transaction is open. It also reports a version, which rises with
 // everything that a new session would lack. The client replaces a session that the program has used only if the version
-// has not risen since its setup.
+// has not risen since its setup, or if the client can account for each rise.
 //
 // Unless the program has asked for the session, foreign keys are on again after each call. A dump turns them off and
 // never on, and the program's later writes must not go unchecked because of that.
@@ -30,6 +30,16 @@ const char *dqlc_tie_to_session(const dqlite_client *client) {
     return "it has got settings or TEMP objects; call dqlite_client_reset_session(), or use another client";
 }
 
+static bool may_change_results(const char *sql) {
+    struct dqlc_settings settings = dqlc_sql_scan(sql ? sql : "").settings;
+    return settings.has_needed || settings.has_temporary;
+}
+
+bool dqlc_may_change_results(const dqlite_client *client) {
+    const struct dqlc_renewal *renewal = &client->renewal;
+    return renewal->holds_more || may_change_results(renewal->setup) || may_change_results(renewal->pragmas);
+}
+
 static void take_new_session(dqlite_client *client) {
     dqlc_close_session(client, client->session);
     client->session = ++client->last_session_id;
@@ -47,6 +57,7 @@ int dqlc_replace_session(dqlite_client *client) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     take_new_session(client);
+    dqlc_forget_pragmas(client);
     client->has_used_session = client->renewal.holds_more = false;
     return status;
 }
@@ -88,39 +99,68 @@ bool dqlc_has_lost_session(const dqlite_client *client) {
 }
 
 void dqlc_check_temporary(dqlite_client *client) {
-    if (!client->renewal.may_be_empty || client->transaction.session || !holds_only_temporary(client)) return;
-    client->renewal.may_be_empty = false;
+    struct dqlc_renewal *renewal = &client->renewal;
+    if (!renewal->needs_check || client->transaction.session || renewal->holds_setting) return;
+    renewal->needs_check = false;
+    bool holds_more = renewal->holds_more, needs_keys = renewal->needs_keys;
+    // The query must run in this session, and needs no foreign keys.
+    renewal->holds_more = true;
+    renewal->needs_keys = false;
     Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
     query.sql = "SELECT 1 FROM temp.sqlite_master LIMIT 1";
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
     request.query_sql = &query;
-    // The program's call has succeeded, whatever happens to this query.
+    // The program's call has its result, whatever happens to this query.
     struct dqlc_error error = client->error;
     client->call = (struct dqlc_call){
         .deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS], .ignores_interrupts = true};
     struct dqlc_sql_traits traits = {.only_reads = true};
     Dqlite__Response *response;
     if (dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &response) == DQLITE_CLIENT_OK) {
-        client->renewal.holds_more = response->rows->n_values > 0 || response->rows->more;
+        holds_more = response->rows->n_values > 0 || response->rows->more;
         dqlc_response_free(response);
     }
+    renewal->holds_more = holds_more;
+    renewal->needs_keys = needs_keys;
     client->error = error;
 }
 
-void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state) {
+// Returns whether a new session with the setup gets all that the call has added to this one.
+static bool carries_over(dqlite_client *client) {
+    const struct dqlc_settings *settings = &client->call.settings;
+    if (!client->renewal.setup) return false;
+    if (settings->is_transient) return true;
+    return settings->assignment && dqlc_keep_pragma(client, settings->assignment, settings->assignment_size);
+}
+
+static void note_rise(dqlite_client *client, bool has_succeeded) {
+    struct dqlc_renewal *renewal = &client->renewal;
+    const struct dqlc_settings *settings = &client->call.settings;
+    if (is_requested(client)) {
+        if (!has_succeeded || !carries_over(client)) renewal->holds_more = true;
+        return;
+    }
+    renewal->needs_keys = true;
+    renewal->holds_more |= !settings->are_dispensable;
+    renewal->holds_hint |= settings->has_hint;
+    renewal->holds_setting |= settings->has_needed;
+    renewal->needs_check |= settings->may_drop || (settings->may_hide_temporary && !renewal->holds_more);
+}
+
+// Each connection on a node has its own counter, so a program could otherwise miss the commits around a failover.
+void dqlc_continue_data_version(dqlite_client *client, Dqlite__Value *value) {
+    if (value->kind_case != DQLITE__VALUE__KIND_INTEGER) return;
+    value->integer = client->renewal.data_version = client->renewal.data_version_base + (uint32_t)value->integer;
+}
+
+void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state, bool has_succeeded) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (!state) {
         if (is_requested(client)) renewal->holds_more = true;
         return;
     }
-    if (state->version != renewal->state.version) {
-        renewal->needs_keys = !is_requested(client);
-        if (is_requested(client) || !client->call.settings.are_dispensable) renewal->holds_more = true;
-        renewal->holds_hint |= client->call.settings.has_hint;
-        renewal->holds_setting |= client->call.settings.has_needed;
-        renewal->may_be_empty |= client->call.settings.may_drop;
-    }
+    if (state->version != renewal->state.version) note_rise(client, has_succeeded);
     renewal->state.version = state->version;
     renewal->state.last_insert_rowid = state->last_insert_rowid;
     renewal->state.changes = state->changes;
@@ -141,6 +181,8 @@ static int run_first(dqlite_client *client, const char *sql) {
 static int run_setup(dqlite_client *client) {
     const char *setup = client->renewal.setup;
     int status = setup && *setup ? run_first(client, setup) : DQLITE_CLIENT_OK;
+    const char *pragmas = client->renewal.pragmas;
+    if (status == DQLITE_CLIENT_OK && pragmas && *pragmas) status = run_first(client, pragmas);
     if (status != DQLITE_CLIENT_OK) {
         dqlc_add_advice(&client->error, "; this happened in the setup of the session");
     } else if (client->transaction.session) {
@@ -158,7 +200,8 @@ static int set_up(dqlite_client *client) {
     if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
     if (status == DQLITE_CLIENT_OK) {
         renewal->holds_more = renewal->holds_hint = renewal->holds_setting = false;
-        renewal->may_be_empty = renewal->needs_keys = false;
+        renewal->needs_check = renewal->needs_keys = false;
+        if (renewal->data_version) renewal->data_version_base = renewal->data_version + 1;
         earlier.state.version = renewal->state.version;
         if (is_renewal) renewal->state = earlier.state;
         return status;
@@ -250,7 +293,7 @@ int dqlc_leave_session(dqlite_client *client, int status) {
     if (!dqlc_has_left_session(client)) return status;
     // Any request but the library's own COMMIT may have changed the session before the connection ended.
     if (has_run && !client->call.has_end && !client->call.ends_transaction) {
-        dqlc_note_session(client, NULL);
+        dqlc_note_session(client, NULL, false);
         // The program may continue as if the call had succeeded. Without the node's report, only the SQL can tell.
         client->renewal.holds_more |= client->call.settings.has_needed || client->call.settings.has_temporary;
         client->renewal.holds_setting |= client->call.settings.has_needed;

@@ -136,25 +136,75 @@ static bool creates_temporary(const char *token) {
     return false;
 }
 
+struct pragma {
+    // The value is NULL if the PRAGMA has none.
+    const char *name, *value;
+    bool is_of_temp;
+};
+
+static struct pragma read_pragma(const char *keyword) {
+    const char *first = next_token(keyword);
+    const char *name = *next_token(first) == '.' ? next_token(next_token(first)) : first, *sign = next_token(name);
+    return (struct pragma){
+        name, *sign == '=' || *sign == '(' ? next_token(sign) : NULL, name != first && is_name(first, "temp")};
+}
+
+// Every PRAGMA with a value counts as needed unless it is in these lists. They follow from what the PRAGMAs mean in
+// SQLite, and not from what a node allows, so a missing name can only cause DQLITE_CLIENT_SESSION_LOST.
 static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
     static const char on[][28] = {"on", "1", "true", "yes"};
-    // A node has only these settings, apart from those for foreign keys and dumps. See PragmaPolicy.swift.
     static const char hints[][28] = {"busy_timeout", "cache_size", "automatic_index", "analysis_limit"};
-    static const char needed[][28] = {"recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
-                                      "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
-                                      "cell_size_check",    "secure_delete",       "trusted_schema",
-                                      "data_version"};
-    for (const char *token = skip_blanks(sql), *next; *token; token = next) {
-        next = next_token(token);
+    static const char harmless[][28] = {
+        // These end with their call or transaction.
+        "foreign_keys", "defer_foreign_keys", "defer_reindex", "writable_schema",
+        // These concern the database, and not the session.
+        "user_version", "application_id", "encoding", "page_size", "auto_vacuum", "incremental_vacuum", "optimize",
+        "table_info", "table_xinfo", "table_list", "index_list", "index_info", "index_xinfo", "foreign_key_list",
+        "foreign_key_check", "integrity_check", "quick_check",
+        // These concern the files, on which no result depends.
+        "journal_mode", "journal_size_limit", "locking_mode", "synchronous", "fullfsync", "checkpoint_fullfsync",
+        "wal_autocheckpoint", "wal_checkpoint", "mmap_size", "temp_store", "cache_spill", "threads"};
+    struct dqlc_settings *settings = &traits->settings;
+    for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (!is_word(token, "pragma")) continue;
-        const char *name = *next_token(next) == '.' ? next_token(next_token(next)) : next, *sign = next_token(name);
-        if (is_name(name, "foreign_keys") && (*sign == '=' || *sign == '(')) {
-            if (!is_one_of(next_token(sign), on, sizeof on / sizeof *on)) traits->turns_keys_off = true;
+        struct pragma pragma = read_pragma(token);
+        if (is_name(pragma.name, "data_version")) settings->has_hint = true;
+        if (!pragma.value) continue;
+        if (is_name(pragma.name, "foreign_keys") && !is_one_of(pragma.value, on, sizeof on / sizeof *on)) {
+            traits->turns_keys_off = true;
         }
-        if (is_one_of(name, hints, sizeof hints / sizeof *hints)) traits->settings.has_hint = true;
-        if (is_one_of(name, needed, sizeof needed / sizeof *needed)) traits->settings.has_needed = true;
+        if (is_one_of(pragma.name, hints, sizeof hints / sizeof *hints)) {
+            settings->has_hint = true;
+        } else if (pragma.is_of_temp || !is_one_of(pragma.name, harmless, sizeof harmless / sizeof *harmless)) {
+            settings->has_needed = true;
+        }
     }
-    traits->settings.are_dispensable = !traits->settings.has_temporary && !traits->settings.has_needed;
+    settings->are_dispensable = !settings->has_temporary && !settings->has_needed;
+}
+
+// Describes SQL that is one PRAGMA.
+static void scan_pragma(const char *keyword, struct dqlc_settings *settings) {
+    struct pragma pragma = read_pragma(keyword);
+    settings->is_data_version = is_name(pragma.name, "data_version");
+    // SQLite resets defer_foreign_keys at the end of the next transaction, so it must not return with each session.
+    settings->is_transient = settings->is_data_version || is_name(pragma.name, "defer_foreign_keys");
+    // A rollback can undo a value in the TEMP database.
+    if (!pragma.value || pragma.is_of_temp) return;
+    settings->assignment = keyword;
+    for (const char *token = keyword; *token && *token != ';'; token = next_token(token)) {
+        settings->assignment_size = (size_t)(skip_token(token) - keyword);
+    }
+}
+
+const char *dqlc_sql_skip_part(const char *sql) {
+    const char *token = first_token(sql);
+    bool is_pragma = is_word(token, "pragma"), is_in_transaction = false;
+    do {
+        if (is_word(token, "begin") || is_word(token, "savepoint")) is_in_transaction = true;
+        if (is_word(token, "commit") || is_word(token, "end")) is_in_transaction = false;
+        token = first_token(dqlc_sql_skip_statement(token));
+    } while (*token && !is_pragma && (is_in_transaction || !is_word(token, "pragma")));
+    return token;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
@@ -175,6 +225,7 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     }
     const char *first = verb(first_token(sql));
     traits.only_reads = statements == 1 && (is_word(first, "select") || is_word(first, "values"));
+    traits.only_begins = statements == 1 && is_word(first, "begin");
     traits.changes_rows =
         is_word(first, "insert") || is_word(first, "replace") || is_word(first, "update") || is_word(first, "delete");
     static const char locking[][8] = {"begin", "create", "drop", "alter", "reindex", "analyze", "vacuum"};
@@ -182,6 +233,9 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
         if (is_word(first, locking[index])) traits.locks_without_rows = true;
     }
     if (pragmas > 0) scan_settings(sql, &traits);
+    if (pragmas == 1 && statements == 1) scan_pragma(first, &traits.settings);
+    // A function, for example, can create a TEMP object without a word of it in the SQL.
+    traits.settings.may_hide_temporary = statements > pragmas;
     traits.is_script = statements > 1 && statements > pragmas;
     return traits;
 }

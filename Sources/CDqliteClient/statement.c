@@ -13,10 +13,38 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     request.exec_sql = exec;
     Dqlite__Response *response;
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_RESULT, &response);
-    if (status != DQLITE_CLIENT_OK) return status;
-    dqlc_note_changes(client, (int64_t)response->result->rows_affected, response->result->last_insert_rowid);
-    dqlc_response_free(response);
-    dqlc_check_temporary(client);
+    if (status == DQLITE_CLIENT_OK) {
+        dqlc_note_changes(client, (int64_t)response->result->rows_affected, response->result->last_insert_rowid);
+        dqlc_response_free(response);
+    }
+    // After other errors, the call has no time or no session left.
+    if (status == DQLITE_CLIENT_OK || (status == DQLITE_CLIENT_ERROR && !dqlc_may_pass(&client->error))) {
+        dqlc_check_temporary(client);
+    }
+    return status;
+}
+
+// Runs each PRAGMA of a script in a request of its own, so that the node reports which of them are settings.
+static int execute_in_parts(dqlite_client *client, const char *sql) {
+    int status = DQLITE_CLIENT_OK, earlier_outcome = DQLITE_CLIENT_NOT_COMMITTED;
+    for (int64_t deadline = client->call.deadline; *sql;) {
+        const char *rest = dqlc_sql_skip_part(sql);
+        Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+        exec.sql = strndup(sql, (size_t)(rest - sql));
+        client->call = (struct dqlc_call){.deadline = deadline};
+        status = exec.sql ? execute(client, &exec, dqlc_sql_scan(exec.sql)) : dqlc_fail_memory(&client->error);
+        free(exec.sql);
+        if (status != DQLITE_CLIENT_OK) break;
+        if (!client->call.is_idempotent && (!client->call.has_end || client->call.has_committed)) {
+            earlier_outcome = DQLITE_CLIENT_COMMITTED;
+        } else if (client->renewal.holds_more && earlier_outcome != DQLITE_CLIENT_COMMITTED) {
+            // A repetition of the script could find its TEMP rows.
+            earlier_outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
+        }
+        sql = rest;
+    }
+    bool is_wider = earlier_outcome == DQLITE_CLIENT_COMMITTED || client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
+    if (status != DQLITE_CLIENT_OK && is_wider) client->error.outcome = earlier_outcome;
     return status;
 }
 
@@ -28,6 +56,9 @@ int dqlite_client_exec(dqlite_client *client, const char *sql) {
     }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
+    if (client->renewal.setup && !client->transaction.session && *dqlc_sql_skip_part(sql)) {
+        return execute_in_parts(client, sql);
+    }
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
     return execute(client, &exec, traits);
@@ -106,7 +137,8 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     stmt->client = client;
     client->references++;
     stmt->sql = strdup(sql);
-    stmt->traits = traits;
+    // The traits point into their SQL.
+    if (stmt->sql) stmt->traits = dqlc_sql_scan(stmt->sql);
     // For a size of 0, calloc may return NULL.
     stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
     stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);

@@ -26,7 +26,8 @@ static int open_snapshot(dqlite_client *client, uint64_t session_id) {
     client->transaction.is_snapshot = true;
     dqlc_adopt(client);
     // The leader checks the queries of an optimistic transaction later, so the first one can open the snapshot.
-    if (client->optimistic && client->link) {
+    // But only a repetition makes up for a connection that has ended unnoticed.
+    if (client->optimistic && client->link && client->callback.is_repeatable) {
         dqlc_save_counts(client);
         return DQLITE_CLIENT_OK;
     }
@@ -44,7 +45,7 @@ static int open_transaction(dqlite_client *client, int mode) {
     }
     const char *sql = mode == DQLITE_CLIENT_DEFERRED ? "BEGIN DEFERRED" : "BEGIN IMMEDIATE";
     client->transaction.accepts_early_responses = mode == DQLITE_CLIENT_EARLY_RESPONSES;
-    return dqlc_execute(client, sql, (struct dqlc_sql_traits){.only_reads = true});
+    return dqlc_execute(client, sql, (struct dqlc_sql_traits){.only_reads = true, .only_begins = true});
 }
 
 void dqlc_close_session(dqlite_client *client, uint64_t session_id) {

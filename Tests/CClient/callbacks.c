@@ -1,4 +1,4 @@
-// dqlite_client_write() and dqlite_client_read(), with and without a session.
+// The repeatable forms of write and read, with and without a session. once.c has the others.
 #include "lossy.h"
 
 #include <pthread.h>
@@ -73,7 +73,7 @@ static void each_run_gets_its_own_rows(dqlite_client *client) {
             prepare(client, "SELECT id FROM seat WHERE guest IS NULL ORDER BY id"),
             prepare(client, "INSERT INTO t VALUES (500) RETURNING x"),
             prepare(client, "UPDATE seat SET guest = 'new' WHERE id = ?"), index / 2};
-        OK(index % 2 ? book_by_hand(client, &booking) : dqlite_client_write(client, book, &booking));
+        OK(index % 2 ? book_by_hand(client, &booking) : dqlite_client_write_repeatable(client, book, &booking));
         bool is_repeated = booking.loss < 4;
         CHECK(loss == NOTHING && runs == 1 + is_repeated && take_sum() == 500);
         CHECK(integer(client, "SELECT id FROM seat WHERE guest = 'new'") == (is_repeated ? 3 : 1));
@@ -111,7 +111,7 @@ static int perform(dqlite_client *client, void *context) {
 #define ONE "INSERT INTO t VALUES (1)"
 #define TWO "INSERT INTO t VALUES (2)"
 #define WRITE(value, ...)                                                                                              \
-    (script = (struct script){value, {__VA_ARGS__}, 0}, dqlite_client_write(client, perform, &script))
+    (script = (struct script){value, {__VA_ARGS__}, 0}, dqlite_client_write_repeatable(client, perform, &script))
 
 static void own_error_rolls_back(dqlite_client *client) {
     struct script script;
@@ -160,7 +160,7 @@ static void callback_cannot_end_its_transaction(dqlite_client *client) {
     CHECK(runs == 1 && take_sum() == 0);
     OK(WRITE(0, ONE, "SAVEPOINT s", TWO, "ROLLBACK TRANSACTION TO s"));
     CHECK(take_sum() == 1);
-    FAILS(dqlite_client_write(client, end_by_hand, NULL), MISUSE, NOT_COMMITTED, "cannot roll back");
+    FAILS(dqlite_client_write_repeatable(client, end_by_hand, NULL), MISUSE, NOT_COMMITTED, "cannot roll back");
     CHECK(take_sum() == 0);
     OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
     FAILS(WRITE(0, ONE), MISUSE, NOT_COMMITTED, "a transaction is open");
@@ -173,7 +173,7 @@ static int nest(dqlite_client *client, void *context) {
     OK(WRITE(0, ONE));
     CHECK(WRITE(OWN_ERROR, TWO) == OWN_ERROR);
     script = (struct script){0, {TWO}, 0};
-    OK(dqlite_client_read(client, perform, &script));
+    OK(dqlite_client_read_repeatable(client, perform, &script));
     CHECK(script.status == DQLITE_CLIENT_MISUSE);
     return dqlite_client_exec(client, "INSERT INTO t VALUES (4)");
 }
@@ -181,12 +181,12 @@ static int nest(dqlite_client *client, void *context) {
 static int fail_before_a_read(dqlite_client *client, void *context) {
     (void)context;
     int status = dqlite_client_exec(client, ONE "; " ONE);
-    OK(dqlite_client_read(client, perform, &(struct script){0}));
+    OK(dqlite_client_read_repeatable(client, perform, &(struct script){0}));
     return status;
 }
 
 static void nested_call_keeps_an_earlier_error(dqlite_client *client) {
-    FAILS(dqlite_client_write(client, fail_before_a_read, NULL), ERROR, NOT_COMMITTED, "UNIQUE");
+    FAILS(dqlite_client_write_repeatable(client, fail_before_a_read, NULL), ERROR, NOT_COMMITTED, "UNIQUE");
     CHECK(take_sum() == 0);
 }
 
@@ -200,12 +200,12 @@ static int insert_after_counts(dqlite_client *client, void *context) {
 
 static void each_run_gets_the_earlier_counts(dqlite_client *client) {
     OK(dqlite_client_exec(client, "INSERT INTO t (rowid, x) VALUES (41, 1), (42, 2)"));
-    OK(dqlite_client_write(client, insert_after_counts, NULL));
+    OK(dqlite_client_write_repeatable(client, insert_after_counts, NULL));
     CHECK(dqlite_client_last_insert_rowid(client) == 50 && runs == 2 && take_sum() == 7);
 }
 
 static void nested_write_is_a_savepoint(dqlite_client *client) {
-    OK(dqlite_client_write(client, nest, NULL));
+    OK(dqlite_client_write_repeatable(client, nest, NULL));
     CHECK(take_sum() == 5);
 }
 
@@ -219,7 +219,7 @@ static void outer_rows_stay_outside(dqlite_client *client) {
     struct script script;
     dqlite_client_stmt *stmt = prepare(client, "VALUES (1), (2)");
     ROW(stmt);
-    FAILS(dqlite_client_write(client, step_once, stmt), MISUSE, NOT_COMMITTED, "outside the callback");
+    FAILS(dqlite_client_write_repeatable(client, step_once, stmt), MISUSE, NOT_COMMITTED, "outside the callback");
     OK(WRITE(0, "cut", ONE));
     ROW(stmt);
     CHECK(dqlite_client_column_int64(stmt, 0) == 2 && take_sum() == 1);
@@ -262,7 +262,7 @@ static void runs_end_at_the_timeout(dqlite_client *client) {
     CHECK_CLIENT(has_error(client, status, DQLITE_CLIENT_NOT_COMMITTED, "CALL_TIMEOUT"));
     dqlite_client_rollback(other);
     CHECK(runs == 0);
-    status = dqlite_client_write(client, always_cut, NULL);
+    status = dqlite_client_write_repeatable(client, always_cut, NULL);
     CHECK_CLIENT(has_error(client, status, DQLITE_CLIENT_NOT_COMMITTED, "CALL_TIMEOUT"));
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 120000));
 }
@@ -285,7 +285,7 @@ static int sum_twice(dqlite_client *client, void *stmt) {
 static void read_sees_one_snapshot(dqlite_client *client) {
     as_other(ONE);
     dqlite_client_stmt *stmt = prepare(client, "SELECT sum(x) FROM t");
-    OK(dqlite_client_read(client, sum_twice, stmt));
+    OK(dqlite_client_read_repeatable(client, sum_twice, stmt));
     STATE(NO_TRANSACTION);
     CHECK(runs == 2 && take_sum() == 3);
     dqlite_client_finalize(stmt);
@@ -299,7 +299,7 @@ static int fork_once(dqlite_client *client, void *child) {
 
 static void only_the_parent_commits(dqlite_client *client) {
     pid_t child;
-    int status = dqlite_client_write(client, fork_once, &child);
+    int status = dqlite_client_write_repeatable(client, fork_once, &child);
     if (child == 0) _Exit(status);
     OK(status);
     CHECK(waitpid(child, &status, 0) == child && WEXITSTATUS(status) == DQLITE_CLIENT_MISUSE && take_sum() == 1);
@@ -327,12 +327,12 @@ static void own_error_waits_for_what_the_callback_saw(dqlite_client *client) {
     // With group commit, the callback sees the other's row, although a failover could still discard it.
     bool is_taken = false;
     int status;
-    do status = dqlite_client_write(client, refuse_if_taken, &is_taken);
+    do status = dqlite_client_write_repeatable(client, refuse_if_taken, &is_taken);
     while (!is_taken);
     FAILS(status, TIMEOUT, NOT_COMMITTED, "in time");
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_CALL_TIMEOUT_MS, 120000));
     command("resume-others", leader);
-    CHECK(dqlite_client_write(client, refuse_if_taken, &is_taken) == OWN_ERROR);
+    CHECK(dqlite_client_write_repeatable(client, refuse_if_taken, &is_taken) == OWN_ERROR);
     pthread_join(thread, NULL);
     CHECK(take_sum() == 1);
 }
@@ -393,7 +393,7 @@ void test_repetition_in_one_session(const char *addresses) {
         OK(has_setup ? dqlite_client_set_session_setup(client, "")
                      : dqlite_client_set_option(client, DQLITE_CLIENT_SESSION, 1));
         OK(dqlite_client_exec(client, "INSERT INTO t (rowid, x) VALUES (41, 0), (42, 0)"));
-        OK(dqlite_client_write(client, insert_counts_and_linger, NULL));
+        OK(dqlite_client_write_repeatable(client, insert_counts_and_linger, NULL));
         CHECK(runs >= 2 && take_sum() == 4202);
         dqlite_client_close(client);
     }
@@ -411,7 +411,7 @@ void test_timeout_of_a_reset(const char *addresses) {
     dqlite_client *client = open_patiently(addresses, "repetition");
     dqlite_client_stmt *stmt = prepare(client, NUMBERS "SELECT i FROM n");
     OK(dqlite_client_set_option(client, DQLITE_CLIENT_PROBE_TIMEOUT_MS, 50));
-    FAILS(dqlite_client_read(client, leave_rows_unread, stmt), TIMEOUT, NOT_COMMITTED, "in time");
+    FAILS(dqlite_client_read_repeatable(client, leave_rows_unread, stmt), TIMEOUT, NOT_COMMITTED, "in time");
     dqlite_client_finalize(stmt);
     dqlite_client_close(client);
 }

@@ -82,12 +82,14 @@ int main(int argc, char **argv) {
         test_sessions(argv[2]);
         test_renewal(argv[2]);
         test_callbacks(argv[2]);
+        test_once(argv[2]);
         test_optimistic(argv[2]);
         test_batches(argv[2]);
         test_processes(argv[2]);
         test_live(argv[2], false);
     } else if (argc == 3 && strcmp(argv[1], "failover") == 0) {
         test_failover(argv[2]);
+        test_once_in_failovers(argv[2]);
         test_ledger(argv[2]);
         test_live(argv[2], true);
     } else if (argc == 3 && strcmp(argv[1], "limits") == 0) {

@@ -1,4 +1,5 @@
-// dqlite_client_optimistic(), with and without a session. Tests/Python compares random ones with plain SQLite.
+// dqlite_client_optimistic_repeatable(), with and without a session. Tests/Python compares random ones with plain
+// SQLite.
 #include "lossy.h"
 
 enum { SOLD_OUT = -3 };
@@ -42,7 +43,7 @@ expect(dqlite_client *client, const char *query, struct sale sale, int stock, in
     dqlite_client_batch *writes;
     OK(dqlite_client_batch_new(client, &writes));
     if (sale.meanwhile && strcmp(sale.meanwhile, "lose") == 0) sale.meanwhile = NULL, loss = RESPONSE;
-    CHECK_CLIENT(dqlite_client_optimistic(client, writes, sell, &sale) == status);
+    CHECK_CLIENT(dqlite_client_optimistic_repeatable(client, writes, sell, &sale) == status);
     CHECK(status == DQLITE_CLIENT_OK || has_error(client, status, DQLITE_CLIENT_NOT_COMMITTED, ""));
     CHECK(sale.runs == 1 + locked_runs && sale.locked_runs == locked_runs && loss == NOTHING);
     CHECK(status || dqlite_client_column_int64(dqlite_client_batch_row(writes, 0, 0), 0) == left);

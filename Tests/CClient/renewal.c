@@ -53,9 +53,9 @@ static void lost_transaction_is_temporary(dqlite_client *client) {
 }
 
 static void other_state_ends_the_session(dqlite_client *client) {
-    const char *calls[] = {"PRAGMA foreign_keys = OFF",        "PRAGMA busy_timeout = 1",     "PRAGMA query_only = ON",
-                           "CREATE TEMP TABLE other (x)",      "INSERT INTO mark VALUES (1)", "DROP TABLE mark",
-                           "UPDATE mark SET x = 1 RETURNING x"};
+    const char *calls[] = {
+        "CREATE TEMP TABLE other (x)", "INSERT INTO mark VALUES (1)", "DROP TABLE mark",
+        "UPDATE mark SET x = 1 RETURNING x"};
     for (size_t index = 0; index < 3 * sizeof calls / sizeof *calls; index++) {
         const char *sql = calls[index / 3];
         dqlite_client_stmt *stmt = index % 3 ? prepare(client, sql) : NULL;
@@ -63,7 +63,7 @@ static void other_state_ends_the_session(dqlite_client *client) {
         OK(dqlite_client_batch_new(client, &batch));
         if (!stmt) {
             OK(dqlite_client_exec(client, sql));
-        } else if (index % 3 == 2 && *sql != 'P') {
+        } else if (index % 3 == 2) {
             OK(dqlite_client_batch_add(batch, stmt, DQLITE_CLIENT_ANY_CHANGES));
             OK(dqlite_client_batch_run(batch));
         } else {
@@ -84,14 +84,12 @@ static void hidden_state_ends_the_session(dqlite_client *client) {
     const char *calls[] = {
         "EXPLAIN PRAGMA recursive_triggers = OFF",
         "PRAGMA recursive_triggers = OFF mistake",
-        "PRAGMA case_sensitive_like = ON; SELECT * FROM missing",
         "BEGIN; PRAGMA recursive_triggers = OFF; ROLLBACK",
         "INSERT INTO watched VALUES (1)",
         "INSERT OR FAIL INTO mark VALUES (1), (NULL)",
         "CREATE TABLE temp.other AS SELECT 1",
         "ALTER TABLE mark RENAME TO other",
         "PRAGMA temp.user_version = 1",
-        "PRAGMA data_version",
         "SELECT * FROM pragma_data_version",
     };
     OK(dqlite_client_set_session_setup(
@@ -173,9 +171,43 @@ static void rows_start_again_after_a_lost_transaction(dqlite_client *client) {
     dqlite_client_finalize(stmt);
 }
 
-static void prepared_setting_ends_the_session(dqlite_client *client) {
-    dqlite_client_finalize(prepare(client, "PRAGMA foreign_keys = OFF"));
+static void later_settings_outlast_a_loss(dqlite_client *client) {
+    dqlite_client_finalize(prepare(client, "PRAGMA foreign_keys = OFF /* open"));
+    for (int value = 0; value < 4; value++) {
+        OK(dqlite_client_exec(client, value % 2 ? "PRAGMA query_only = ON -- ;" : "; PRAGMA main.query_only('off');"));
+        cut_connection();
+        CHECK(integer(client, "PRAGMA query_only") == value % 2 && integer(client, "PRAGMA foreign_keys") == 0);
+        check_setup(client);
+    }
+    OK(dqlite_client_reset_session(client));
     cut_connection();
+    CHECK(integer(client, "PRAGMA query_only") == 0 && integer(client, "PRAGMA foreign_keys") == 1);
+}
+
+static void only_settings_of_a_script_run_again(dqlite_client *client) {
+    const char *script = "PRAGMA user_version = 5; PRAGMA cache_size = 77; INSERT INTO t VALUES (1);"
+                         "BEGIN; PRAGMA foreign_keys = OFF; COMMIT; PRAGMA legacy_alter_table = ON; mistake";
+    FAILS(dqlite_client_exec(client, script), ERROR, COMMITTED, "syntax error");
+    OK(dqlite_client_exec(client, "PRAGMA user_version = 6; PRAGMA defer_foreign_keys = ON"));
+    cut_connection();
+    CHECK(integer(client, "PRAGMA defer_foreign_keys") == 0 && integer(client, "PRAGMA user_version") == 6);
+    CHECK(integer(client, "PRAGMA cache_size") == 77 && integer(client, "PRAGMA legacy_alter_table") == 1);
+    CHECK(integer(client, "PRAGMA foreign_keys") == 1 && integer(client, "SELECT count(*) FROM t") == 1);
+    FAILS(dqlite_client_exec(client, "PRAGMA cache_size = 78; mistake"), ERROR, NOT_COMMITTED, "syntax error");
+    OK(dqlite_client_exec(client, "DELETE FROM t"));
+    OK(dqlite_client_reset_session(client));
+}
+
+static void too_many_settings_end_the_session(dqlite_client *client) {
+    for (int different = 2; different <= 20; different += 18) {
+        for (int index = 0; index < 20; index++) {
+            char sql[4200];
+            snprintf(sql, sizeof sql, "PRAGMA cache_size = %4096d", 100 + index % different);
+            OK(dqlite_client_exec(client, sql));
+        }
+        cut_connection();
+        if (different == 2) CHECK(integer(client, "PRAGMA cache_size") == 101);
+    }
     FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
     OK(dqlite_client_reset_session(client));
 }
@@ -219,7 +251,9 @@ void test_renewal(const char *addresses) {
     RUN(counts_continue_as_in_sqlite, client);
     RUN(rows_continue_in_the_next_transaction, client);
     RUN(rows_start_again_after_a_lost_transaction, client);
-    RUN(prepared_setting_ends_the_session, client);
+    RUN(later_settings_outlast_a_loss, client);
+    RUN(only_settings_of_a_script_run_again, client);
+    RUN(too_many_settings_end_the_session, client);
     RUN(child_gets_its_own_session, client);
     RUN(nothing_runs_without_the_setup, client);
     dqlite_client_close(client);

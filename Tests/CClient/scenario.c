@@ -41,7 +41,7 @@ static int transact(dqlite_client *client, void *context) {
 static int run(dqlite_client *client, const char *verb, const char *sql, char **value) {
     if (strcmp(verb, "execute") == 0) return dqlite_client_exec(client, sql);
     if (strcmp(verb, "query") == 0) return query(client, sql, value);
-    return dqlite_client_write(client, transact, &(struct transaction){sql, value});
+    return dqlite_client_write_repeatable(client, transact, &(struct transaction){sql, value});
 }
 
 // The scenarios expect one request for each call, as if the statement had been prepared earlier.

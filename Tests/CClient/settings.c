@@ -94,6 +94,39 @@ static void usual_pragmas_allow_a_renewal(dqlite_client *client) {
     }
 }
 
+static void unknown_state_prevents_a_renewal(dqlite_client *client) {
+    // The first one stands for a setting of a later node. The last two create a TEMP table, as a function could.
+    const char *scripts[] = {
+        DUMP "PRAGMA setting_of_a_later_release = ON", DUMP "PRAGMA temp.user_version = 1", DUMP "ANALYZE temp",
+        DUMP "ANALYZE temp; mistake"};
+    for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
+        CHECK_CLIENT((dqlite_client_exec(client, scripts[index]) == DQLITE_CLIENT_OK) == (index < 3));
+        check_keys(client);
+        cut_connection();
+        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+        OK(dqlite_client_reset_session(client));
+    }
+    // The node says that this one alone changes nothing.
+    OK(dqlite_client_exec(client, "PRAGMA setting_of_a_later_release = ON"));
+    cut_connection();
+    check_keys(client);
+}
+
+static void data_version_shows_the_commits_around_a_loss(dqlite_client *client, const char *addresses) {
+    dqlite_client *other = open_patiently(addresses, "settings");
+    for (int round = 0; round < 4; round++) {
+        int64_t version = integer(client, "PRAGMA data_version");
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY));
+        OK(dqlite_client_commit(client));
+        CHECK(integer(client, "PRAGMA main.data_version") == version);
+        if (round > 0) cut_connection();
+        CHECK(dqlite_client_exec(other, "INSERT INTO t VALUES (1); DELETE FROM t") == DQLITE_CLIENT_OK);
+        CHECK(integer(client, "PRAGMA data_version") > version);
+    }
+    dqlite_client_close(other);
+    OK(dqlite_client_reset_session(client));
+}
+
 static int use_scratch_table(dqlite_client *client, void *runs) {
     int status = dqlite_client_exec(client, "CREATE TEMP TABLE scratch AS SELECT 4");
     if (++*(int *)runs == 1) cut_connection();
@@ -111,7 +144,7 @@ static void temporary_objects_count_while_they_exist(dqlite_client *client) {
     cut_connection();
     check_keys(client);
     int runs = 0;
-    OK(dqlite_client_write(client, use_scratch_table, &runs));
+    OK(dqlite_client_write_repeatable(client, use_scratch_table, &runs));
     CHECK(runs == 2);
     CHECK(dqlite_client_write(client, give_up_scratch_table, NULL) == -1);
     cut_connection();
@@ -208,6 +241,8 @@ void test_settings(const char *addresses) {
     RUN(foreign_keys_end_with_their_transaction, client);
     RUN(nothing_runs_without_the_state, client);
     RUN(usual_pragmas_allow_a_renewal, client);
+    RUN(unknown_state_prevents_a_renewal, client);
+    RUN(data_version_shows_the_commits_around_a_loss, client, addresses);
     RUN(temporary_objects_count_while_they_exist, client);
     RUN(unknown_outcome_keeps_the_client_usable, client);
     RUN(lost_script_runs_once, client);

@@ -41,6 +41,7 @@ void test_settings(const char *addresses);
 void test_sessions(const char *addresses);
 void test_renewal(const char *addresses);
 void test_callbacks(const char *addresses);
+void test_once(const char *addresses);
 void test_optimistic(const char *addresses);
 // These need a single node that limits the duration of transactions. The second one freezes it.
 void test_repetition_in_one_session(const char *addresses);
@@ -50,6 +51,7 @@ void test_batches(const char *addresses);
 void test_processes(const char *addresses);
 void test_live(const char *addresses, bool has_faults);
 void test_failover(const char *addresses);
+void test_once_in_failovers(const char *addresses);
 void test_ledger(const char *addresses);
 // The arguments are the addresses, the three files, the name or an empty string, and a time limit in milliseconds.
 void try_tls(char **arguments);

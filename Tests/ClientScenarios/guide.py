@@ -72,7 +72,8 @@ int main(int argc, char **argv) {
     if (!status) status = dqlite_client_set_session_setup(client, "");
     if (!status) status = dqlite_client_exec(client, argv[1]);
     if (!status) puts("ready"), fflush(stdout), getchar();
-    if (!status) status = argv[2][0] == 'B' ? sell(client, argv[2]) : dqlite_client_write(client, sell, argv[2]);
+    if (!status) status = argv[2][0] == 'B' ? sell(client, argv[2]) :
+        dqlite_client_write_repeatable(client, sell, argv[2]);
     return puts(status ? dqlite_client_error_message(client) : "-") < 0;
 }
 """
@@ -83,7 +84,10 @@ _, earlier, sql, _, address, database = sys.argv
 connection = dqlite.connect(address, database, timeout=60)
 connection.executescript(earlier)
 input("ready\\n")
-connection.executescript(sql) if sql.startswith("BEGIN") else connection.write(lambda c: c.executescript(sql))
+if sql.startswith("BEGIN"):
+    connection.executescript(sql)
+else:
+    connection.write(lambda c: c.executescript(sql), repeatable=True)
 print("-")
 """
 
@@ -94,7 +98,8 @@ def sell(connection, *row):
         connection.write(lambda c: c.executemany("INSERT INTO sale VALUES (?, ?)", rows).execute({TAKE!r}))
     try:
         write(iter([row]))
-    except dqlite.ProgrammingError:
+    except dqlite.OperationalError as error:
+        assert error.is_temporary
         write([row])
     return "-"
 """
@@ -125,7 +130,7 @@ int main(int argc, char **argv) {
     if (!status) status = dqlite_client_prepare(client, argv[3], &update);
     if (!status) status = dqlite_client_batch_new(client, &writes);
     if (!status) puts("ready"), fflush(stdout), getchar();
-    if (!status) status = dqlite_client_optimistic(client, writes, sell, &left);
+    if (!status) status = dqlite_client_optimistic_repeatable(client, writes, sell, &left);
     return status ? puts(dqlite_client_error_message(client)) : printf("%d\n", left) < 0;
 }
 """
@@ -139,7 +144,7 @@ def sell(connection, *_):
         writes.add(insert)
         writes.add(update, [stock - 1])
         return stock - 1
-    return connection.optimistic(try_sale)[0]
+    return connection.optimistic(try_sale, repeatable=True)[0]
 """
 
 # go-dqlite always connects to the address that the leader advertises.

@@ -21,10 +21,10 @@
 //
 // Retries. If the leader fails, changes, or is busy, the client repeats a statement if it only reads, or if it was
 // certainly not committed. If the response to a write or to dqlite_client_commit() is lost, it asks the leader for that
-// response. It never repeats a write whose outcome stays unknown, a statement in a transaction, a query that has
-// returned a row, or a write that the node has refused in an overload. dqlite_client_write() and dqlite_client_read()
-// repeat whole transactions. Each repetition starts from the last rowid and the counts of changes before the call. So
-// does the next call after a temporary error, or after the rollback of a transaction that has had one.
+// response. It never repeats a write whose outcome stays unknown, a statement in a lost transaction, a query that
+// has returned a row, or a write that the node has refused in an overload. Only functions whose names end in
+// _repeatable run a callback again. Each repetition starts from the last rowid and the counts of changes before the
+// call. So does the next call after a temporary error, or after the rollback of a transaction that has had one.
 //
 // Compatibility. The nodes must be of version 0.9.0 or later. All types are opaque. Later versions may add functions,
 // options, and error codes.
@@ -203,13 +203,17 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // total_changes(). Otherwise, all statements fail with DQLITE_CLIENT_SESSION_LOST, so that none runs without its
 // settings. That error has an outcome, and is not temporary. Such a session also excludes local reads and the mode
 // DQLITE_CLIENT_READ_ONLY. Undoing a setting does not help, so call dqlite_client_reset_session() when you no longer
-// need it. Dropping all TEMP objects helps, unless DQLITE_CLIENT_SESSION is set. Put lasting settings into
+// need it. Dropping all TEMP objects helps, unless DQLITE_CLIENT_SESSION is set. For lasting settings, call
 // dqlite_client_set_session_setup().
+//
+// PRAGMA data_version does not count as a setting. Its result changes with each new session, so that you miss no
+// commit. The table pragma_data_version does count.
 //
 // By default, two things end with the call that has begun them outside a transaction. One is a transaction of its SQL,
 // which is rolled back. The other is PRAGMA foreign_keys = OFF, which does not count as a setting. A call fails if it
 // leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs. The PRAGMAs busy_timeout,
 // cache_size, automatic_index, and analysis_limit do not count either. They last until the session renews itself.
+// If such a call also has a PRAGMA with a value that the library does not know, that one counts as a setting.
 //
 // With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite instead. PRAGMA foreign_keys lasts, and
 // PRAGMA busy_timeout limits the wait for the write lock. SQL can begin and end transactions, and
@@ -226,8 +230,10 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // "PRAGMA recursive_triggers = ON", or "". It must be safe to repeat, and must leave no transaction open. If it fails,
 // so does the call that has needed it.
 //
-// Only changes after the setup prevent a renewal. A statement outside of a transaction counts as such a change if the
-// client gets neither its response nor its receipt.
+// A new session also gets the settings of later PRAGMAs, up to 64 KiB of different ones, except for
+// defer_foreign_keys. Other changes after the setup prevent a renewal: TEMP objects and their rows, a PRAGMA that fails
+// after it has taken effect, and a setting in a batch, or in a script while a transaction is open. A statement outside
+// of a transaction counts as such a change if the client gets neither its response nor its receipt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
@@ -283,7 +289,8 @@ DQLITE_CLIENT_API int64_t dqlite_client_last_insert_rowid(const dqlite_client *c
 // MARK: Rows
 
 // Runs a statement or moves to its next row. Returns DQLITE_CLIENT_ROW, DQLITE_CLIENT_DONE, or an error code. After
-// anything but DQLITE_CLIENT_ROW, the next call runs the statement again.
+// anything but DQLITE_CLIENT_ROW, the next call runs the statement again. If a failover ends the rows of a SELECT, the
+// error is temporary.
 //
 // The node sends at most 256 KiB ahead, or one row if that is larger, so a result of any length needs constant memory.
 // You can run other statements while you read. The client then first receives the unread rows, and keeps them in up to
@@ -331,25 +338,24 @@ DQLITE_CLIENT_API int64_t dqlite_client_column_size(const dqlite_client_stmt *st
 // The statements of a transaction. Returns DQLITE_CLIENT_OK to commit it. Any other value rolls it back: return the
 // code of a call that has failed, or a negative number for an error of your own.
 //
-// It can run several times, so it must have no effect outside the database. Store its results in `context`, overwrite
-// them in each run, and use them only after the transaction has returned. It must not begin or end a transaction,
-// replace the session, close the client, or leave with longjmp() or an exception.
+// Store its results in `context`, and use them only after the transaction has returned. It must not begin or end a
+// transaction, replace the session, close the client, or leave with longjmp() or an exception.
 typedef int dqlite_client_callback(dqlite_client *client, void *context);
 
-// Takes the write lock, runs `callback`, and commits. If the leader fails before the commit, or if the callback has
-// seen rows that a failover has discarded, this function runs it again. If the response to the commit is lost, it asks
-// the leader for that. It never commits twice, and reports an overload at once.
+// Takes the write lock, runs `callback` at most once, and commits. If the transaction is lost meanwhile, for example
+// because the leader crashes, this function fails with a temporary error and stores nothing, whatever the callback has
+// returned. If the response to the commit is lost, it asks the leader for that. It reports an overload at once.
 //
 // Returns DQLITE_CLIENT_OK, the value with which the callback has rolled back, or an error code. Concurrent writes use
 // group commit, so the callback can see rows that are not committed yet. You get its value only after the leader has
 // confirmed those. The functions dqlite_client_error_*() describe every failure, with the outcome of the transaction.
 //
-// DQLITE_CLIENT_CALL_TIMEOUT_MS limits the time in which runs can begin, including the wait for the lock. It applies
+// DQLITE_CLIENT_CALL_TIMEOUT_MS limits the time in which a run can begin, including the wait for the lock. It applies
 // separately to each statement, and to the commit. After dqlite_client_interrupt(), all further statements fail, and
 // the transaction rolls back unless its commit has begun.
 //
 // Each run ends with a reset of the statements that it has started. A statement whose rows you were reading before
-// this call keeps its row, but the callback cannot step it.
+// this call continues.
 //
 // Inside the callback of another write, this function runs `callback` once, in a savepoint.
 DQLITE_CLIENT_API int dqlite_client_write(dqlite_client *client, dqlite_client_callback *callback, void *context);
@@ -357,6 +363,15 @@ DQLITE_CLIENT_API int dqlite_client_write(dqlite_client *client, dqlite_client_c
 // Runs `callback` like dqlite_client_write(), but takes no lock. All its queries see one snapshot. It can run only a
 // SELECT or VALUES, with dqlite_client_step(). Inside another callback, it runs once, in that transaction.
 DQLITE_CLIENT_API int dqlite_client_read(dqlite_client *client, dqlite_client_callback *callback, void *context);
+
+// These functions run `callback` again if its transaction is lost, and never commit twice. You promise that it can
+// start over: it has no effect outside the database, takes nothing from a stream or a queue, and overwrites its results
+// in each run. It cannot step a statement that has started before the call. If it has changed a setting with a PRAGMA,
+// it does not run again. Inside another callback, only the outermost call decides about repetitions.
+DQLITE_CLIENT_API int
+dqlite_client_write_repeatable(dqlite_client *client, dqlite_client_callback *callback, void *context);
+DQLITE_CLIENT_API int
+dqlite_client_read_repeatable(dqlite_client *client, dqlite_client_callback *callback, void *context);
 
 // MARK: Transactions without a callback
 //
@@ -418,8 +433,9 @@ DQLITE_CLIENT_API int dqlite_client_transaction_state(const dqlite_client *clien
 // MARK: Batches
 //
 // A batch runs up to 10,000 statements in one round trip, all or nothing. The client repeats it, and asks for its lost
-// results, as for a single write. In a transaction, it runs in a savepoint. The first statement has the index 0.
-// You prepare the statements first, so they cannot use a table that the batch creates.
+// results, as for a single write. If all its statements only read, it also starts again in the middle of its results.
+// In a transaction, it runs in a savepoint. The first statement has the index 0. You prepare the statements first, so
+// they cannot use a table that the batch creates.
 
 enum {
     // For dqlite_client_batch_add(): the statement may change any number of rows.
@@ -465,12 +481,19 @@ typedef int dqlite_client_optimistic_callback(dqlite_client *client, dqlite_clie
 // client, and has the results afterward. Returns the same values as dqlite_client_write(). The queries are also checked
 // if the callback returns an error, or writes nothing.
 //
-// The callback runs again with the write lock if a result has changed, if a query has failed or was reset before all
-// its rows had arrived, or if the queries and writes do not fit into one batch together. The first run does not use the
-// client's session, so a query of a TEMP table has that effect too. Inside dqlite_client_write(), it runs only once.
+// If a result has changed, this function fails with a temporary error. It fails with DQLITE_CLIENT_MISUSE if the leader
+// cannot check the queries: if one has failed or was reset before all its rows had arrived, or if the queries and
+// writes are too many for one batch. If the session has TEMP objects or settings that can affect results, the callback
+// runs with the write lock instead. Inside dqlite_client_write(), it runs in that transaction.
 //
 // DQLITE_CLIENT_CALL_TIMEOUT_MS applies separately to each query, to the batch, and to a run with the lock.
-DQLITE_CLIENT_API int dqlite_client_optimistic(
+DQLITE_CLIENT_API int dqlite_client_optimistic_once(
+    dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context);
+
+// Runs `callback` again with the write lock instead of those two errors, and again after a failover. You make the same
+// promise as for dqlite_client_write_repeatable(). This form needs one round trip less. Its first run never has the
+// lock, and does not use the client's session, so a query of a TEMP table causes a second run.
+DQLITE_CLIENT_API int dqlite_client_optimistic_repeatable(
     dqlite_client *client, dqlite_client_batch *writes, dqlite_client_optimistic_callback *callback, void *context);
 
 // MARK: Local reads and live queries
