@@ -234,16 +234,21 @@ static int call_function(dqlite_client *client, void *context) {
 static PyObject *client_transact(Client *self, PyObject *arguments) {
     struct callback callback = {self, NULL};
     const char *kind;
-    if (!PyArg_ParseTuple(arguments, "Os", &callback.function, &kind) || !client_enter(self)) return NULL;
+    int repeatable;
+    if (!PyArg_ParseTuple(arguments, "Osp", &callback.function, &kind, &repeatable) || !client_enter(self)) return NULL;
     if (self->depth == 0) self->was_signaled = false;
     if (strcmp(kind, "optimistic") == 0) {
         dqlite_client_batch *writes;
         int status = dqlite_client_batch_new(self->client, &writes);
-        if (!status) status = dqlite_client_optimistic(self->client, writes, call_optimistic, &callback);
+        if (!status && repeatable) {
+            status = dqlite_client_optimistic_repeatable(self->client, writes, call_optimistic, &callback);
+        } else if (!status) {
+            status = dqlite_client_optimistic_once(self->client, writes, call_optimistic, &callback);
+        }
         return leave_with_results(self, writes, status);
     }
     bool writes = strcmp(kind, "write") == 0;
-    int status = (writes ? dqlite_client_write : dqlite_client_read)(self->client, call_function, &callback);
+    int status = dqlc_transact(self->client, writes, repeatable, call_function, &callback);
     return client_leave(self, status) ? PyList_New(0) : NULL;
 }
 
@@ -330,7 +335,8 @@ static bool add_constants(PyObject *module) {
 #define ADD(name) (PyModule_AddIntConstant(module, #name, DQLITE_CLIENT_##name) == 0)
     return ADD(ERROR) && ADD(MISUSE) && ADD(TOO_BIG) && ADD(SESSION_LOST) && ADD(NOT_COMMITTED) && ADD(COMMITTED) &&
            ADD(OUTCOME_UNKNOWN) && ADD(TRANSACTION_OPEN) && ADD(TRANSACTION_LOST) && ADD(ANY_CHANGES) &&
-           ADD(UNEXPECTED_CHANGES) && PyModule_AddIntConstant(module, "MAXIMUM_BATCH", DQLC_MAXIMUM_BATCH) == 0;
+           ADD(UNEXPECTED_CHANGES) && PyModule_AddIntConstant(module, "MAXIMUM_BATCH", DQLC_MAXIMUM_BATCH) == 0 &&
+           PyModule_AddIntConstant(module, "CHANGED_READ", DQLC_CHANGED_READ) == 0;
 #undef ADD
 }
 

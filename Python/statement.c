@@ -67,6 +67,25 @@ static bool bind_value(Statement *self, int index, PyObject *parameter) {
     return is_bound;
 }
 
+// Copies the next rows. If these are the first ones of a query outside a transaction, a failover starts it again.
+static int step(dqlite_client_stmt *stmt, struct cells *cells) {
+    dqlite_client *client = stmt->client;
+    bool may_restart = !stmt->part && stmt->traits.only_reads && !client->transaction.session;
+    int64_t deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS];
+    for (;;) {
+        int status;
+        do {
+            if ((status = dqlite_client_step(stmt)) == DQLITE_CLIENT_ROW) copy_row(stmt, cells);
+        } while (status == DQLITE_CLIENT_ROW && cells->size < FETCH_SIZE && !cells->lacks_memory);
+        // Before the first row, the library has already made all attempts.
+        if (status == DQLITE_CLIENT_ROW || status == DQLITE_CLIENT_DONE || !may_restart || cells->size == 0)
+            return status;
+        if (!dqlite_client_error_is_temporary(client) || dqlc_is_interrupted(client) || dqlc_now() >= deadline)
+            return status;
+        cells->size = 0;
+    }
+}
+
 // Unless `takes_lock` is None, the statement must run in a transaction.
 static PyObject *fetch(Statement *self, PyObject *takes_lock) {
     if (!client_enter(self->owner)) return NULL;
@@ -75,13 +94,9 @@ static PyObject *fetch(Statement *self, PyObject *takes_lock) {
     // A signal handler may have ended the transaction that was begun for the statement.
     bool begins = takes_lock != Py_None && !dqlite_client_transaction_state(self->owner->client);
     int status = begins ? begin_transaction(self->owner, takes_lock) : DQLITE_CLIENT_OK;
-    while (status == DQLITE_CLIENT_OK ||
-           (status == DQLITE_CLIENT_ROW && cells.size < FETCH_SIZE && !cells.lacks_memory)) {
-        status = dqlite_client_step(stmt);
-        if (status == DQLITE_CLIENT_ROW) copy_row(stmt, &cells);
-    }
-    // The cache of statements must not keep large values.
-    if (status != DQLITE_CLIENT_ROW) dqlite_client_clear_bindings(stmt);
+    if (status == DQLITE_CLIENT_OK) status = step(stmt, &cells);
+    // The cache of statements must not keep large values. After an error, a cursor resets or drops its statement.
+    if (status == DQLITE_CLIENT_DONE) dqlite_client_clear_bindings(stmt);
     long long changes = dqlite_client_changes(self->owner->client);
     long long rowid = dqlite_client_last_insert_rowid(self->owner->client);
     PyObject *rows = client_leave(self->owner, status) ? make_rows(&cells, dqlite_client_column_count(stmt)) : NULL;
@@ -103,6 +118,10 @@ static PyObject *statement_start(Statement *self, PyObject *arguments) {
     return fetch(self, takes_lock);
 }
 
+static PyObject *statement_is_arriving(Statement *self, PyObject *Py_UNUSED(none)) {
+    return client_check(self->owner) ? PyBool_FromLong(self->owner->client->receiver == self->handle->stmt) : NULL;
+}
+
 static PyObject *statement_description(Statement *self, PyObject *Py_UNUSED(none)) {
     return describe_columns(self->handle->stmt);
 }
@@ -118,6 +137,7 @@ static PyMethodDef methods[] = {
     {"parameter_names", (PyCFunction)statement_parameter_names, METH_NOARGS, NULL},
     {"start", (PyCFunction)statement_start, METH_VARARGS, NULL},
     {"fetch", (PyCFunction)statement_fetch, METH_NOARGS, NULL},
+    {"is_arriving", (PyCFunction)statement_is_arriving, METH_NOARGS, NULL},
     {"description", (PyCFunction)statement_description, METH_NOARGS, NULL},
     {"reset", (PyCFunction)statement_reset, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -69,7 +69,7 @@ def ours(addresses: str, database: str) -> Operations:
                 writes.add(*each)
             return values
 
-        values, cursors = connection.optimistic(function)
+        values, cursors = connection.optimistic(function, repeatable=True)
         return values, first_value(cursors[1])
 
     def batch() -> object:

@@ -5,7 +5,7 @@ import itertools
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextvars import ContextVar
 from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar, overload
@@ -13,7 +13,7 @@ from typing import Final, Literal, Self, TypeVar, overload
 from . import _errors, _library
 from ._batch import Batch
 from ._cursor import Cursor, RowFactory, Transaction, invalid_text
-from ._errors import ProgrammingError
+from ._errors import NotSupportedError, ProgrammingError
 from ._statement import CHANGING_VERBS, Parameters, Statement
 from ._values import adapt
 
@@ -40,7 +40,7 @@ class Connection:
     addresses: The nodes, as a sequence or separated by commas.
     timeout: The limit for each call in seconds, including its wait for a leader or for the write lock. With 0, a call
         does not wait for the lock, and has the default limit for everything else.
-    setup: SQL that runs at the start of each session, and so again after a failover. Put your PRAGMAs here.
+    setup: SQL that runs at the start of each session, and so again after a failover.
     isolation_level, autocommit, cached_statements: As in sqlite3.
     check_same_thread: Has no effect, because any thread may use a connection.
     tls_certificate, tls_key, tls_ca: The paths of PEM files.
@@ -70,14 +70,12 @@ class Connection:
         self._run: object = None
         # An object that stands for the outermost call of such a function, in `_calls`.
         self._call: object = None
+        # Whether that call may run its function again.
+        self._is_repeatable = False
         # The number of `with` blocks that have begun and not ended.
         self._block_count = 0
         # The batch of the running function in optimistic().
         self._writes: Batch | None = None
-        # The iterators that executemany() has taken in the current run of the outermost function, and in earlier runs.
-        # The keys are their IDs, because an iterator need not be hashable.
-        self._iterators: dict[int, object] = {}
-        self._used_iterators: dict[int, object] = {}
         # Errors whose calls may have left changes in the open transaction, and that no commit can have followed. A
         # strong reference would form a cycle with the traceback, and keep a dropped connection open.
         self._open_errors: list[weakref.ref[_errors.Error]] = []
@@ -138,6 +136,16 @@ class Connection:
         elif mode is not False and mode != LEGACY_TRANSACTION_CONTROL:
             raise ValueError(f"autocommit is {mode!r}, but must be True, False, or LEGACY_TRANSACTION_CONTROL")
         self._autocommit = mode
+
+    @property
+    def text_factory(self) -> type[str]:
+        """Always `str`. Setting anything else raises NotSupportedError."""
+        return str
+
+    @text_factory.setter
+    def text_factory(self, factory: object) -> None:
+        if factory is not str:
+            raise NotSupportedError("text_factory can only be str; for bytes, select the value with CAST(... AS BLOB)")
 
     @property
     def in_transaction(self) -> bool:
@@ -227,35 +235,42 @@ class Connection:
                 if not self._is_closed:
                     self.rollback()
 
-    def write(self, function: Callable[[Self], T], /) -> T:
+    def write(self, function: Callable[[Self], T], /, *, repeatable: bool = False) -> T:
         """Takes the write lock, calls `function` with this connection, commits, and returns the function's result.
 
-        If the leader fails before the commit, this calls the function again, so keep it free of side effects. It never
-        commits twice. An exception rolls back, and arrives unchanged. Inside another `write`, this uses a savepoint.
+        This calls the function at most once. If the leader crashes meanwhile, it raises a temporary OperationalError,
+        and stores nothing. Any other exception rolls back, and arrives unchanged. Inside another `write`, this uses a
+        savepoint, and ignores `repeatable`.
+
+        repeatable: Your promise that the function can start over, because it has no side effects and uses up no
+            iterator or file from outside. After a crash, this then calls it again. It never commits twice.
         """
-        return self._transact(function, "write")[0]
+        return self._transact(function, "write", repeatable)[0]
 
-    def read(self, function: Callable[[Self], T], /) -> T:
+    def read(self, function: Callable[[Self], T], /, *, repeatable: bool = False) -> T:
         """Like `write`, but takes no lock. The function can run only SELECT or VALUES, and sees one snapshot."""
-        return self._transact(function, "read")[0]
+        return self._transact(function, "read", repeatable)[0]
 
-    def optimistic(self, function: Callable[[Self, Batch], T], /) -> tuple[T, list[Cursor]]:
+    def optimistic(self, function: Callable[[Self, Batch], T], /, *, repeatable: bool) -> tuple[T, list[Cursor]]:
         """Calls `function(snapshot, writes)` without the write lock. It runs queries, and then adds to the batch.
 
-        In one round trip, the leader then checks that each query still has the same result, and commits the batch. If a
-        result has changed, this calls the function again with the lock, so keep it free of side effects. Returns the
-        function's result, and a cursor for each write. Inside `write`, the function runs once, in that transaction.
+        In one round trip, the leader then checks that each query still has the same result, and commits the batch.
+        Returns the function's result, and a cursor for each write. Inside `write`, the function runs once, in that
+        transaction.
+
+        repeatable: As for `write`. If a result has changed, True calls the function again with the lock, and False
+            raises a temporary OperationalError.
         """
         def call(_: Self) -> T:
             self._writes = Batch()
             return function(self, self._writes)
 
         with self._lock:
-            value, results = self._transact(call, "optimistic")
+            value, results = self._transact(call, "optimistic", repeatable)
             return value, [Cursor(self)._show(result) for result in results]
 
     def reset_session(self) -> None:
-        """Rolls back, and replaces the session with one that has only the `setup`."""
+        """Rolls back, and replaces the session with one that has only the `setup`, and none of the later PRAGMAs."""
         with self._lock:
             self.rollback()
             self._client.reset_session()
@@ -277,7 +292,7 @@ class Connection:
             self._statements.clear()
 
     def _transact(
-        self, function: Callable[[Self], T], kind: Literal["write", "read", "optimistic"]
+        self, function: Callable[[Self], T], kind: Literal["write", "read", "optimistic"], repeatable: bool
     ) -> "tuple[T, list[_library.BatchResult]]":
         results: list[T] = []
         failures: list[Exception] = []
@@ -288,7 +303,6 @@ class Connection:
             self._run, self._open_errors = object(), []
             if not outer_run:
                 self._transaction = None
-                self._used_iterators |= self._iterators
             try:
                 results.append(_check_result(function(self)))
             except Exception as failure:
@@ -305,10 +319,16 @@ class Connection:
             outer_run, outer_errors, outer_writes = self._run, self._open_errors, self._writes
             if not outer_run:
                 self._call = object()
+                self._is_repeatable = repeatable
             token = _calls.set((*_calls.get(), self._call))
             try:
                 try:
-                    outputs = self._client.transact(run, kind)
+                    outputs = self._client.transact(run, kind, repeatable)
+                except _errors.Error as error:
+                    # The function's exception may be only a consequence, but its traceback shows where that was.
+                    if failures and not error.__context__:
+                        error.__context__ = failures[0]
+                    raise
                 except UnicodeDecodeError as cause:
                     raise invalid_text(cause, "unknown" if outer_run else "committed") from None
                 if failures:
@@ -320,8 +340,6 @@ class Connection:
                 _calls.reset(token)
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
-                if not outer_run:
-                    self._iterators, self._used_iterators = {}, {}
                 if self._is_closed:
                     self.close()
         return results[0], outputs
@@ -373,18 +391,6 @@ class Connection:
         return not self._transaction.has_written and self.in_transaction
 
     # The rest is for cursors, which hold the lock.
-
-    def _iterate(self, items: Iterable[T]) -> Iterator[T]:
-        """Refuses an iterator from which an earlier run of the function in write() has taken items."""
-        iterator = iter(items)
-        # A cursor can start again, and makes this check itself.
-        if self._run and type(items) not in (list, tuple) and not isinstance(items, Cursor):
-            if id(iterator) in self._used_iterators:
-                raise ProgrammingError(
-                    "write() has had to call its function again, but the earlier run has used up items of this "
-                    "iterator; pass a list to executemany(), or open the file or create the iterator in the function")
-            self._iterators[id(iterator)] = iterator
-        return iterator
 
     def _put_back(self, statement: Statement) -> None:
         statements = self._statements

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import time
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
@@ -68,7 +69,7 @@ class Cursor:
     # The context in which the query has started.
     _run: object = None
     _transaction: Transaction | None = None
-    _follows_write = False
+    _follows_write = _has_given_row = False
 
     def __init__(self, connection: Connection, /) -> None:
         self.connection = connection
@@ -108,7 +109,7 @@ class Cursor:
             total, has_run, has_committed = 0, False, False
             try:
                 self._is_in_executemany = True
-                items = connection._iterate(parameters)
+                items = iter(parameters)
                 connection._begin_for(statement.verb)
                 for changes in self._run_each(statement, items, may_read_ahead=type(parameters) in (list, tuple)):
                     total += changes
@@ -158,6 +159,7 @@ class Cursor:
     def __next__(self) -> Any:
         if not self._has_rows():
             raise StopIteration
+        self._has_given_row = True
         return self.row_factory(self, self._rows.pop()) if self.row_factory else self._rows.pop()
 
     def fetchone(self) -> Any:
@@ -167,13 +169,31 @@ class Cursor:
         return list(itertools.islice(self, self.arraysize if size is None else size))
 
     def fetchall(self) -> list[Any]:
-        if self.row_factory:
-            return list(self)
+        """Returns the remaining rows. If those are all, a query outside a transaction survives a failover."""
         rows: list[Any] = []
+        deadline = None
         while self._has_rows():
             rows += reversed(self._rows)
             self._rows = []
-        return rows
+            if not self._remainder or self._has_given_row or self._transaction:
+                continue
+            with self.connection._lock:
+                # After another statement, the query would no longer return the rows as of its start.
+                if not (query := self._remainder).handle.is_arriving():
+                    continue
+                try:
+                    self._fetch(query)
+                except OperationalError as error:
+                    deadline = deadline or time.monotonic() + self.connection._call_limit
+                    if not (error.is_temporary and self.connection._owns(error) and time.monotonic() < deadline):
+                        raise
+                    rows.clear()
+                    self._fetch(query)
+                    # A library may have read the description, and would take the values for those of other columns.
+                    if query.handle.description() != self.description:
+                        self._rows, self._remainder = [], None
+                        raise
+        return [self.row_factory(self, row) for row in rows] if self.row_factory else rows
 
     def close(self) -> None:
         self._is_closed, self._rows, self._remainder = True, [], None
@@ -194,7 +214,7 @@ class Cursor:
         self._check_open()
         self.connection._check_caller()
         self._rows, self._remainder, self.description, self.rowcount = [], None, None, -1
-        self.connection._is_interrupted = False
+        self._has_given_row = self.connection._is_interrupted = False
 
     def _prepare(self, sql: str) -> Statement | None:
         """Returns None if nothing is left to do."""
@@ -265,27 +285,32 @@ class Cursor:
         if not self._rows and not self._remainder:
             return False
         with self.connection._lock:
-            if self._run is not self.connection._run:
+            if self._run is not self.connection._run and (self._run or self.connection._is_repeatable):
                 # Otherwise, a run would get the rows of a failed one, or miss the rows that this has taken.
                 raise ProgrammingError(
-                    "a cursor cannot carry rows into or out of a function in write() or read(); call fetchall() first")
+                    "a cursor cannot carry rows out of a function in write() or read(), or into a repeatable one; call "
+                    "fetchall() first")
             if self._transaction and self._transaction.is_rolled_back and (self._follows_write or not self._rows):
                 raise OperationalError("the transaction of this query was rolled back; fetch its rows before that")
-            if not self._rows and (remainder := self._remainder):
-                # After an error, the statement would start again.
-                self._remainder = None
-                try:
-                    self._rows, has_more, _, _ = remainder.handle.fetch()
-                except UnicodeDecodeError as cause:
-                    raise invalid_text(cause, "not committed") from None
-                self._rows.reverse()
-                if has_more:
-                    self._remainder = remainder
-                else:
-                    if self._transaction:
-                        self._transaction.remove(remainder)
-                    self.connection._put_back(remainder)
+            if not self._rows and self._remainder:
+                self._fetch(self._remainder)
         return bool(self._rows)
+
+    def _fetch(self, query: Statement) -> None:
+        """Receives the next rows. Call this with the lock."""
+        # After an error, the statement would start again.
+        self._remainder = None
+        try:
+            self._rows, has_more, _, _ = query.handle.fetch()
+        except UnicodeDecodeError as cause:
+            raise invalid_text(cause, "not committed") from None
+        self._rows.reverse()
+        if has_more:
+            self._remainder = query
+        else:
+            if self._transaction:
+                self._transaction.remove(query)
+            self.connection._put_back(query)
 
 
 @Sequence.register

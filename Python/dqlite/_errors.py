@@ -84,7 +84,7 @@ class ProgrammingError(DatabaseError, sqlite3.ProgrammingError):
 
 
 class NotSupportedError(DatabaseError, sqlite3.NotSupportedError):
-    """DB-API requires this class. Nothing raises it."""
+    """This module lacks a feature of sqlite3."""
 
 
 _CLASSES: dict[int, type[Error]] = {
@@ -100,6 +100,7 @@ _SQLITE_CLASSES: dict[int, type[Error]] = {
     2: InternalError, 11: DatabaseError, 12: InternalError, 18: DataError, 19: IntegrityError, 20: IntegrityError,
     21: InterfaceError, 23: DatabaseError, 25: InterfaceError, 26: DatabaseError,
 }
+_LOCKED = "database is locked"
 # The library's messages give advice in the terms of C.
 _TERMS = {
     "return DQLITE_CLIENT_OK to commit, or another value to roll back": "return to commit, or raise to roll back",
@@ -109,6 +110,9 @@ _TERMS = {
     "DQLITE_CLIENT_LIVENESS_TIMEOUT_MS": "the liveness timeout",
     "; that limit grows from DQLITE_CLIENT_PROBE_TIMEOUT_MS": "",
     "a callback cannot": "a function in write() or read() cannot",
+    "the callback is not repeatable": "the function runs only once without repeatable=True",
+    "the callback has changed a setting": "the function cannot start over because it has changed a setting",
+    "make it repeatable": "pass repeatable=True",
     "dqlite_client_": "",
 }
 
@@ -121,8 +125,14 @@ def make_error(
     kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _library.ERROR else _CLASSES.get(code)
     if sqlite_code == _library.UNEXPECTED_CHANGES:
         kind = UnexpectedChangesError
+    elif sqlite_code == _library.CHANGED_READ:
+        kind = OperationalError
     text = re.sub("|".join(map(re.escape, _TERMS)), lambda term: _TERMS[term[0]], message.decode(errors="replace"))
-    error = (kind or OperationalError)(text)
+    # Libraries compare this message to decide whether they try again, which they should not do in an overload.
+    is_locked = code == _library.ERROR and sqlite_code & 0xFF == sqlite3.SQLITE_BUSY and not is_overload
+    error = (kind or OperationalError)(_LOCKED if is_locked else text)
+    if is_locked and text != _LOCKED:
+        error.add_note(text.removeprefix(f"{_LOCKED}: "))
     error._origin = origin
     error.outcome, error.sqlite_errorcode = _OUTCOMES[outcome], sqlite_code or None
     error.is_temporary, error.is_overload = bool(is_temporary), bool(is_overload)

@@ -6,6 +6,7 @@ from ._errors import Error
 
 version: str
 MAXIMUM_BATCH: int
+CHANGED_READ: int
 # The constants of the header, without their prefix.
 ERROR: int
 MISUSE: int
@@ -41,7 +42,10 @@ class Statement:
     def parameter_names(self) -> tuple[str | None, ...]: ...
     def start(self, values: tuple[object, ...], takes_lock: bool | None, /) -> _Part:
         """Unless `takes_lock` is None, this first begins a transaction if none is open."""
-    def fetch(self) -> _Part: ...
+    def fetch(self) -> _Part:
+        """After an error, this starts the statement again with the same values."""
+    def is_arriving(self) -> bool:
+        """Returns whether the node is still sending the rows, which means that no other statement has run since."""
     def description(self) -> _Description: ...
     def reset(self) -> None: ...
 
@@ -68,7 +72,8 @@ class Client:
     def rollback(self) -> None: ...
     def reset_session(self) -> None: ...
     def transact(
-        self, callback: Callable[[], list[bytes] | None], kind: Literal["write", "read", "optimistic"], /,
+        self, callback: Callable[[], list[bytes] | None], kind: Literal["write", "read", "optimistic"],
+        repeatable: bool, /,
     ) -> list[BatchResult]:
         """The callback returns None to roll back, or else the writes, which only an optimistic transaction has.
 

@@ -1,4 +1,4 @@
-"""The dialect for `sqlite+dqlite://` in SQLAlchemy 2, and transactions of the ORM that survive a failover.
+"""The dialect for `sqlite+dqlite://` in SQLAlchemy 2, and transactions of the ORM in a function.
 
 See docs/sqlalchemy.md.
 """
@@ -39,6 +39,7 @@ _LOCKING_VERBS = frozenset(["ALTER", "CREATE", "DROP", "SAVEPOINT"])
 _COMMITS_NOTHING = "dqlite_commits_nothing"
 # An execution option for the end of a write(), whose COMMIT releases all savepoints.
 _COMMITS_NEXT = "dqlite_commits_next"
+_SESSION_OPTIONS = {"join_transaction_mode": "create_savepoint", "expire_on_commit": False, "close_resets_only": False}
 # As in SQLite without a shared cache, READ UNCOMMITTED can be set and read back, but has no effect.
 _levels = weakref.WeakKeyDictionary[dqlite.Connection, IsolationLevel]()
 
@@ -118,16 +119,19 @@ class Dialect(SQLiteDialect):
     def create_connect_args(self, url: URL) -> ConnectArgsType:
         query = dict(url.normalized_query)
         addresses = list(query.pop("addresses", ()))
+        has_half_address = bool(url.host) != bool(url.port)
         if url.host:
             addresses.insert(0, f"[{url.host}]:{url.port}" if ":" in url.host else f"{url.host}:{url.port}")
-        if not addresses or not url.database or url.username or url.password or bool(url.host) != bool(url.port):
+        # Some programs take the path of each SQLite URL for that of a file, and change it.
+        databases = query.pop("database", [url.database])
+        if not addresses or len(databases) != 1 or not databases[0] or url.username or url.password or has_half_address:
             raise exc.ArgumentError(
-                f"the URL is {url}, but must be like sqlite+dqlite:///DATABASE?addresses=HOST:PORT,HOST:PORT")
+                f"the URL is {url}, but must be like {url.drivername}:///DATABASE?addresses=HOST:PORT,HOST:PORT")
         options = {}
         for name, values in query.items():
             if name not in _OPTIONS:
                 raise exc.ArgumentError(
-                    f"the URL has the unknown option {name}; it takes addresses, {', '.join(_OPTIONS)}")
+                    f"the URL has the unknown option {name}; it takes addresses, database, {', '.join(_OPTIONS)}")
             try:
                 (options[name],) = map(_OPTIONS[name], values)
             except ValueError:
@@ -135,7 +139,7 @@ class Dialect(SQLiteDialect):
                     f"{name} in the URL is {' and '.join(values)}, but must be one {_OPTIONS[name].__name__}") from None
         options.pop("isolation_level", None)
         options.pop("check_same_thread", None)
-        return [",".join(addresses), url.database], options
+        return [",".join(addresses), databases[0]], options
 
     def on_connect_url(self, url: URL) -> Callable[[Any], object] | None:
         self._url_level = level = _level_in(url)
@@ -197,7 +201,7 @@ class Dialect(SQLiteDialect):
             _call(connection, connection.commit)
         finally:
             # SQLite keeps the transaction after a failed COMMIT, but SQLAlchemy takes it for ended.
-            if not connection._is_in_function:
+            if not connection._is_in_function and not connection._is_closed:
                 self.do_rollback(dbapi_connection)
 
     def do_rollback(self, dbapi_connection: PoolProxiedConnection) -> None:
@@ -229,26 +233,26 @@ class Dialect(SQLiteDialect):
 
 
 @overload
-def write(bind: Engine, function: Callable[[Session], T], /) -> T: ...
+def write(bind: Engine, function: Callable[[Session], T], /, *, repeatable: bool = False) -> T: ...
 @overload
-def write(bind: sessionmaker[S], function: Callable[[S], T], /) -> T: ...
-def write(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /) -> T:
+def write(bind: sessionmaker[S], function: Callable[[S], T], /, *, repeatable: bool = False) -> T: ...
+def write(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /, *, repeatable: bool = False) -> T:
     """Takes the write lock, calls `function` with a new Session, commits, and returns the function's result.
 
-    If the leader fails before the commit, this calls the function again with another Session, so keep it free of side
-    effects, and create its objects inside. Returned objects are detached, and keep the attributes that were loaded.
-    The Session's commit() and rollback() act on a savepoint, and `after_commit` listeners wait for the real commit.
+    This calls the function at most once, unless it is `repeatable`; see `dqlite.Connection.write`. Create its objects
+    inside. Returned objects are detached, and keep the attributes that were loaded. The Session's commit() and
+    rollback() act on a savepoint, and `after_commit` listeners wait for the real commit.
     """
-    return _Transaction(bind, function, writes=True).run()
+    return _Transaction[T](bind, function, writes=True, repeatable=repeatable).run()
 
 
 @overload
-def read(bind: Engine, function: Callable[[Session], T], /) -> T: ...
+def read(bind: Engine, function: Callable[[Session], T], /, *, repeatable: bool = False) -> T: ...
 @overload
-def read(bind: sessionmaker[S], function: Callable[[S], T], /) -> T: ...
-def read(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /) -> T:
+def read(bind: sessionmaker[S], function: Callable[[S], T], /, *, repeatable: bool = False) -> T: ...
+def read(bind: Engine | sessionmaker[Any], function: Callable[[Any], T], /, *, repeatable: bool = False) -> T:
     """Like `write`, but takes no lock. The function can only query, and sees one snapshot."""
-    return _Transaction(bind, function, writes=False).run()
+    return _Transaction[T](bind, function, writes=False, repeatable=repeatable).run()
 
 
 # The objects that the running attempt has created.
@@ -280,10 +284,8 @@ class _HeldListeners:
 
 
 @contextlib.contextmanager
-def _attempt(factory: sessionmaker[Session], connection: Connection) -> Iterator[Session]:
-    """Yields the Session for one call of a function. It shares no object with another call."""
-    session = factory(
-        bind=connection, join_transaction_mode="create_savepoint", expire_on_commit=False, close_resets_only=False)
+def _attempt(session: Session, connection: Connection) -> Iterator[None]:
+    """Guards the Session of one call of a function, and closes it. It shares no object with another call."""
     own_objects = weakref.WeakSet[InstanceState[Any]]()
 
     @event.listens_for(session, "persistent_to_detached", raw=True)
@@ -293,12 +295,12 @@ def _attempt(factory: sessionmaker[Session], connection: Connection) -> Iterator
 
     @event.listens_for(session, "before_attach", raw=True)
     def check_object(_: Session, state: InstanceState[Any]) -> None:
-        # After a lost attempt, such an object would look stored, and the next one would not write it.
+        # After a lost transaction, such an object would look stored, and the next call would not write it.
         # Session.merge() attaches an empty object, and fills it afterward.
         if state not in own_objects and (state.expired or not state.dict.keys().isdisjoint(state.manager)):
             raise exc.InvalidRequestError(
-                f"this {state.class_.__name__} comes from outside the function of write() or read(), which can run "
-                "again; create or load it inside, or use Session.merge()")
+                f"this {state.class_.__name__} comes from outside the function of write() or read(), and would "
+                "look stored after a lost transaction; create or load it inside, or use Session.merge()")
 
     @event.listens_for(session, "after_begin")
     def check_connection(_: Session, transaction: object, used: Connection) -> None:
@@ -308,7 +310,7 @@ def _attempt(factory: sessionmaker[Session], connection: Connection) -> Iterator
 
     token = _created.set(own_objects)
     try:
-        yield session
+        yield
     finally:
         _created.reset(token)
         # No SQL runs from here on, so no other error can replace the function's.
@@ -322,34 +324,56 @@ def _attempt(factory: sessionmaker[Session], connection: Connection) -> Iterator
 class _Transaction(Generic[T]):
     """One call of write() or read()."""
 
-    def __init__(self, bind: Engine | sessionmaker[Session], function: Callable[[Session], T], writes: bool) -> None:
-        self.factory = sessionmaker(bind) if isinstance(bind, Engine) else bind
-        engine = self.factory.kw.get("bind") if isinstance(self.factory, sessionmaker) else None
-        if not isinstance(engine, Engine) or not isinstance(engine.dialect, Dialect):
-            raise exc.ArgumentError("write() and read() need an Engine for sqlite+dqlite, or a sessionmaker with one")
-        self.engine, self.function, self.writes = engine, function, writes
+    def __init__(self, bind: Any, function: Callable[[Any], Any], writes: bool, repeatable: bool) -> None:
+        self.factory: Any
+        self.engine = self.use(bind)
+        self.function = function
+        self.writes = writes
+        self.repeatable = repeatable
+        self.has_started = False
         self.after_commit: Callable[[], None] = lambda: None
         self.may_repeat = True
         # This holds until a connection tells its own.
         self.timeout = 5.0
+
+    def use(self, bind: Any) -> Engine:
+        """Sets the factory of sessions, and returns its engine."""
+        self.factory = sessionmaker(bind) if isinstance(bind, Engine) else bind
+        engine = self.factory.kw.get("bind") if isinstance(self.factory, sessionmaker) else None
+        if not isinstance(engine, Engine) or not isinstance(engine.dialect, Dialect):
+            raise exc.ArgumentError(
+                "write() and read() need an Engine for sqlite+dqlite, or a sessionmaker with one; for asyncio, import "
+                "them from dqlite.sqlalchemy_async")
+        return engine
+
+    def prepare(self, connection: Connection) -> tuple[Session, Callable[[], T]]:
+        """Returns a new Session, and the call of the function with it."""
+        session = self.factory(bind=connection, **_SESSION_OPTIONS)
+        return session, lambda: self.function(session)
 
     def run(self) -> T:
         start = time.monotonic()
         while True:
             try:
                 with self.engine.connect() as connection:
-                    result = self.run_on(connection)
+                    raw = _unwrap(connection.connection)
+                    try:
+                        result = self.run_on(connection, raw)
+                    finally:
+                        # A cancellation closes it. The error of another rollback must not replace that exception.
+                        if raw._is_closed:
+                            connection.invalidate()
                 break
             except exc.DBAPIError as error:
-                # A session with settings cannot renew itself, but listeners set up a new connection in the same way.
+                # A session with TEMP objects cannot renew itself, but listeners set up a new one in the same way.
                 is_lost = isinstance(error.orig, dqlite.SessionLostError)
-                if not (is_lost and self.may_repeat and time.monotonic() - start < self.timeout):
+                may_repeat = self.may_repeat and (self.repeatable or not self.has_started)
+                if not (is_lost and may_repeat and time.monotonic() - start < self.timeout):
                     raise
         self.after_commit()
         return result
 
-    def run_on(self, connection: Connection) -> T:
-        raw = _unwrap(connection.connection)
+    def run_on(self, connection: Connection, raw: dqlite.Connection) -> T:
         self.timeout = raw._call_limit
         root = connection.get_transaction() or connection.begin()
         if raw._has_written:
@@ -363,10 +387,12 @@ class _Transaction(Generic[T]):
 
         def call(_: dqlite.Connection) -> T:
             connection.execution_options(**{_COMMITS_NOTHING: not self.writes, _COMMITS_NEXT: False})
+            self.has_started = True
             try:
-                with _attempt(self.factory, connection) as session:
+                session, function = self.prepare(connection)
+                with _attempt(session, connection):
                     self.after_commit = _HeldListeners(session).release
-                    result = self.function(session)
+                    result = function()
                     if session.in_transaction():
                         connection.execution_options(**{_COMMITS_NEXT: True})
                         session.commit()
@@ -380,7 +406,7 @@ class _Transaction(Generic[T]):
 
         self.may_repeat = False
         try:
-            return raw.write(call) if self.writes else raw.read(call)
+            return (raw.write if self.writes else raw.read)(call, repeatable=self.repeatable)
         except dqlite.Error as error:
             if error in own_errors:
                 raise

@@ -19,6 +19,7 @@ import sqlalchemy
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "Tests/Harnesses/Support"))
+import alchemy_async  # noqa: E402
 import alchemy_dialect  # noqa: E402
 import alchemy_suite  # noqa: E402
 import alchemy_workers  # noqa: E402
@@ -30,7 +31,8 @@ def test_dialect(program):
     with local_nodes(program) as (node,), Link(node.port) as link:
         node.start("--advertise", link.address)
         alchemy_dialect.link = link
-        tests = unittest.defaultTestLoader.loadTestsFromModule(alchemy_dialect)
+        modules = [alchemy_dialect, alchemy_async]
+        tests = unittest.TestSuite(map(unittest.defaultTestLoader.loadTestsFromModule, modules))
         assert unittest.TextTestRunner(warnings="error").run(tests).wasSuccessful()
         test_manual(link.address)
 
@@ -38,7 +40,7 @@ def test_dialect(program):
 def test_manual(addresses):
     code = "".join(re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs/sqlalchemy.md").read_text(), re.M | re.S))
     code, count = re.subn(r"addresses=[^\"]+", f"addresses={addresses}&timeout=60", code)
-    assert count == 1
+    assert count == 2
     with contextlib.redirect_stdout(io.StringIO()) as output:
         exec(code, {"__name__": __name__})
     assert output.getvalue().splitlines() == re.findall(r"print.*  # (.*)", code) != [], output.getvalue()

@@ -17,6 +17,7 @@ from dqlite.sqlalchemy import Dialect, read, write
 
 link = None
 numbers = itertools.count()
+LARGE = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i, zeroblob(1000) FROM n"
 
 
 class Base(DeclarativeBase):
@@ -43,6 +44,12 @@ def set_pragma(raw, _):
     raw.execute("PRAGMA foreign_keys = OFF")
 
 
+def set_lasting_state(raw, record):
+    """Keeps the session from renewing itself."""
+    set_pragma(raw, record)
+    raw.execute("CREATE TEMP TABLE IF NOT EXISTS own (x)")
+
+
 def pragma(connection):
     return connection.scalar(text("PRAGMA foreign_keys"))
 
@@ -55,11 +62,15 @@ class URLs(unittest.TestCase):
         self.assertEqual(self.arguments("[::1]:1/shop?addresses=a:2,b:3&addresses=c:4&timeout=0.5&setup=PRAGMA+x%3D1"),
                          (["[::1]:1,a:2,b:3,c:4", "shop"], {"timeout": 0.5, "setup": "PRAGMA x=1"}))
 
+    def test_an_option_can_name_the_database(self):
+        for url in "a:1?database=shop", "a:1//a/folder/state.sqlite?database=shop":
+            self.assertEqual(self.arguments(url), (["a:1", "shop"], {}))
+
     def test_a_wrong_url_is_refused(self):
         for url, message in [
             ("/shop", "must be like"), ("a:1", "must be like"), ("a/shop", "must be like"), ("u:p@a:1/shop", "must be"),
             ("a:1/shop?tls=1", "unknown option tls"), ("a:1/shop?timeout=soon", "is soon, but must be one float"),
-            ("a:1/shop?setup=a&setup=b", "is a and b"),
+            ("a:1/shop?setup=a&setup=b", "is a and b"), ("a:1?database=a&database=b", "must be like"),
         ]:
             with self.subTest(url), self.assertRaisesRegex(exc.ArgumentError, message):
                 self.arguments(url)
@@ -354,8 +365,13 @@ class Failovers(WithNode):
             connection.commit()
         self.expect("c")
 
-    def test_the_pragma_of_a_listener_is_never_lost(self):
-        engine = self.create(set_pragma)
+    def test_a_pooled_connection_goes_on_with_the_pragma_of_a_listener(self):
+        with self.create(set_pragma).connect() as connection:
+            link.cut()
+            self.assertEqual(pragma(connection), 0)
+
+    def test_the_temporary_table_of_a_listener_is_never_lost(self):
+        engine = self.create(set_lasting_state)
         with engine.connect() as first, engine.connect() as second:
             self.assertEqual((pragma(first), pragma(second)), (0, 0))
         link.cut()
@@ -365,8 +381,8 @@ class Failovers(WithNode):
         with engine.connect() as first, engine.connect() as second:
             self.assertEqual((pragma(first), pragma(second)), (0, 0))
 
-    def test_a_ping_replaces_a_connection_with_a_pragma(self):
-        engine = self.create(set_pragma, pool_pre_ping=True)
+    def test_a_ping_replaces_a_connection_with_a_temporary_table(self):
+        engine = self.create(set_lasting_state, pool_pre_ping=True)
         for _ in range(2):
             with engine.connect() as connection:
                 self.assertEqual(pragma(connection), 0)
@@ -380,7 +396,7 @@ class Failovers(WithNode):
             self.assertTrue(caught.exception.connection_invalidated)
 
     def test_write_commits_once_wherever_the_session_ends(self):
-        for listener, step in itertools.product([None, set_pragma], range(6)):
+        for listener, step in itertools.product([None, set_pragma, set_lasting_state], range(6)):
             with self.subTest(listener=listener, step=step):
                 self.cut_before(step, self.create(listener), foreign_keys=0 if listener else 1)
 
@@ -409,7 +425,7 @@ class Failovers(WithNode):
         self.other.execute("DELETE FROM note")
         engine.connect().close()
         may_cut()
-        self.assertEqual(write(factory, function).body, "a")
+        self.assertEqual(write(factory, function, repeatable=True).body, "a")
         self.expect("a", "b")
         self.assertEqual((len(set(sessions)), committed), (2 if step else 1, sessions[-1:]))
 
@@ -419,7 +435,7 @@ class Failovers(WithNode):
             session.commit()
             link.drops_responses = True
 
-        for listener in None, set_pragma:
+        for listener in None, set_lasting_state:
             self.other.execute("DELETE FROM note")
             thread = threading.Thread(
                 target=lambda n: (wait_until(lambda: commits() > n), link.cut()), args=[commits()])
@@ -444,9 +460,9 @@ class Failovers(WithNode):
         lost = dqlite.connect(link.address, "notes", timeout=60)
         self.addCleanup(lost.close)
         self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, lambda *_: set_pragma(lost, _)))
-        set_pragma(lost, None)
+        set_lasting_state(lost, None)
         link.cut()
-        self.assertRaises(exc.OperationalError, write, self.engine, function)
+        self.assertRaises(exc.OperationalError, write, self.engine, function, repeatable=True)
         thread.join()
         self.expect("0")
 
@@ -466,12 +482,12 @@ class Failovers(WithNode):
                 with contextlib.suppress(OSError):
                     end.shutdown(socket.SHUT_RDWR)
 
-        engine, runs, before = self.create(set_pragma), [], commits()
+        engine, runs, before = self.create(set_lasting_state), [], commits()
         event.listen(engine, "invalidate", lambda *_: link.cut())
         thread = threading.Thread(target=end_the_session)
         self.addCleanup(link.cut)
         with self.assertRaises(exc.OperationalError) as caught:
-            write(engine, function)
+            write(engine, function, repeatable=True)
         thread.join()
         self.assertEqual((caught.exception.orig.outcome, len(runs)), ("unknown", 1))
 
@@ -479,7 +495,7 @@ class Failovers(WithNode):
         calls = []
 
         def listener(raw, record):
-            set_pragma(raw, record)
+            set_lasting_state(raw, record)
             calls.append(None)
             if len(calls) == 1:
                 link.cut()
@@ -500,8 +516,43 @@ class Failovers(WithNode):
             except exc.OperationalError:
                 session.rollback()
 
-        write(self.engine, function)
+        self.assertRaises(exc.OperationalError, write, self.engine, function)
+        self.expect()
+        runs.clear()
+        write(self.engine, function, repeatable=True)
         self.expect("a", "b")
+
+    def test_a_function_runs_once(self):
+        def function(session):
+            runs.append(None)
+            for item in items:
+                if item == position:
+                    link.cut()
+                session.execute(text(sql), {"item": item})
+            if position == 100:
+                link.cut()
+
+        calls = [(write, "INSERT INTO note (body) VALUES (:item)"), (read, "SELECT :item")]
+        for (call, sql), listener, position in itertools.product(calls, [None, set_lasting_state], [0, 41, 100]):
+            with self.subTest(sql=sql, listener=listener, position=position):
+                engine, runs, items = self.create(listener), [], iter(range(100))
+                # A loss before the start of the function causes no error.
+                engine.connect().close()
+                link.cut()
+                if (call, position) == (read, 100):
+                    call(engine, function)
+                else:
+                    with self.assertRaises(exc.OperationalError) as caught:
+                        call(engine, function)
+                    self.assertEqual(caught.exception.orig.outcome, "not committed")
+                self.assertEqual(len(runs), 1)
+                self.expect()
+
+    def test_all_rows_survive_a_failover(self):
+        with self.create(isolation_level="READ COMMITTED").connect() as connection:
+            result = connection.execute(text(LARGE))
+            link.cut()
+            self.assertEqual(result.scalars().all(), list(range(1, 3001)))
 
 
 class Functions(WithNode):

@@ -42,9 +42,11 @@ def entry(payment):
 
 def work(url, worker, counts, stops, results):
     engine, generator, ledger, attempts = create_engine(url), random.Random(worker), [], []
-    # These workers' sessions cannot renew themselves.
     if worker % 2:
         event.listen(engine, "connect", lambda raw, _: raw.execute("PRAGMA recursive_triggers = ON"))
+    # These workers' sessions cannot renew themselves.
+    if worker >= 2:
+        event.listen(engine, "connect", lambda raw, _: raw.execute("CREATE TEMP TABLE own (x)"))
 
     def pay(session):
         attempts.append(None)
@@ -58,7 +60,7 @@ def work(url, worker, counts, stops, results):
 
     while not stops.value:
         account_id, cents = generator.randrange(ACCOUNTS), generator.randrange(1, 100)
-        ledger.append(entry(write(engine, pay)))
+        ledger.append(entry(write(engine, pay, repeatable=True)))
         counts[worker] += 1
     results.send((ledger, len(attempts)))
 

@@ -14,7 +14,7 @@ def run(connection, verb, sql):
     if verb == "query":
         return connection.execute(sql).fetchone()[0]
     if verb == "transaction":
-        return connection.write(lambda c: c.execute(sql).fetchone()[0])
+        return connection.write(lambda c: c.execute(sql).fetchone()[0], repeatable=True)
     changes = max(0, connection.execute(sql).rowcount)
     if sql.startswith("CREATE"):
         # A scenario that drops responses expects the INSERT to be the next request, so prepare it now.
@@ -37,7 +37,7 @@ def answer(connection, verb, milliseconds, sql):
         line = f"ok - {run(connection, verb, sql)}"
     except dqlite.Error as error:
         # The scenarios look for the name of a limit in one word.
-        message = str(error).replace(" timeout", "_timeout")
+        message = "; ".join([str(error), *getattr(error, "__notes__", [])]).replace(" timeout", "_timeout")
         line = f"{result_of(error)} {error.outcome.replace(' ', '-')} {message}"
     with output:
         busy.remove(connection)

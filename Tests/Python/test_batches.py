@@ -14,6 +14,10 @@ INSERT = "INSERT INTO t VALUES (?)"
 COUNT = "SELECT count(*) FROM t"
 
 
+def optimistic(connection, function):
+    return connection.optimistic(function, repeatable=True)
+
+
 def batch_of(*statements):
     batch = dqlite.Batch()
     for statement in statements:
@@ -110,7 +114,7 @@ class Optimistic(NodeTest):
         connection = self.connect()
         for sql, runs, count in ("CREATE TABLE u (x)", ["free"], 0), ("INSERT INTO t SELECT 9", ["free", "locked"], 2):
             self.runs = []
-            index, results = connection.optimistic(
+            index, results = optimistic(connection, 
                 lambda *both, sql=sql: self.count_up(*both, lambda: self.other.execute(sql)))
             self.assertEqual((self.runs, results[index].fetchall()), (runs, [(count,)]))
         self.assertEqual(self.stored(), [0, 2, 9])
@@ -126,11 +130,11 @@ class Optimistic(NodeTest):
                 raise LookupError(count)
             return count
 
-        self.assertEqual(self.connect().optimistic(lambda *both: function(*both, False)), (1, []))
+        self.assertEqual(optimistic(self.connect(), lambda *both: function(*both, False)), (1, []))
         for earlier_runs, runs in ([], ["free", "locked"]), ([None], [None, "free"]):
             self.runs = earlier_runs
             with self.assertRaisesRegex(LookupError, "^2$"):
-                self.connect().optimistic(lambda *both: function(*both, True))
+                optimistic(self.connect(), lambda *both: function(*both, True))
             self.assertEqual((self.runs, self.stored()), (runs, [0, 1]))
 
     def test_a_query_that_the_snapshot_cannot_answer_runs_with_the_lock(self):
@@ -147,7 +151,7 @@ class Optimistic(NodeTest):
             ("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, zeroblob(999) FROM n", 1),
         ]:
             self.runs = []
-            self.assertEqual(connection.optimistic(lambda *both, sql=sql: function(*both, sql)), (value, []), sql)
+            self.assertEqual(optimistic(connection, lambda *both, sql=sql: function(*both, sql)), (value, []), sql)
             self.assertEqual(self.runs, ["free", "locked"], sql)
 
     def test_reads_and_writes_beyond_one_batch_need_the_lock(self):
@@ -156,29 +160,29 @@ class Optimistic(NodeTest):
             for number in range(1, 10_000):
                 writes.add("SELECT ?", [number])
 
-        self.assertEqual(len(self.connect().optimistic(function)[1]), 10_000)
+        self.assertEqual(len(optimistic(self.connect(), function)[1]), 10_000)
         self.assertEqual((self.runs, self.stored()), (["free", "locked"], [0]))
 
     def test_misuse_commits_nothing(self):
         connection = self.connect()
         for function in [
             lambda c, writes: [writes.add(INSERT, [1]), c.execute(COUNT)], lambda c, _: c.execute(INSERT, [1]),
-            lambda c, _: c.write(self.fail), lambda c, _: c.optimistic(self.fail), lambda c, _: c.commit(),
+            lambda c, _: c.write(self.fail), lambda c, _: optimistic(c, self.fail), lambda c, _: c.commit(),
             lambda c, writes: [writes.add(INSERT, [1]), c.executebatch(writes)],
         ]:
-            self.fails(dqlite.ProgrammingError, "not committed", connection.optimistic, function)
+            self.fails(dqlite.ProgrammingError, "not committed", optimistic, connection, function)
         error = self.fails(
-            dqlite.IntegrityError, "not committed", connection.optimistic,
+            dqlite.IntegrityError, "not committed", optimistic, connection,
             lambda c, writes: [c.execute(COUNT), writes.add(INSERT, [1]), writes.add(INSERT, [1])])
         connection.execute(INSERT, [1])
-        self.assertRaises(dqlite.ProgrammingError, connection.optimistic, self.fail)
+        self.assertRaises(dqlite.ProgrammingError, optimistic, connection, self.fail)
         connection.rollback()
         self.assertEqual((error.failed_statement, self.stored()), (1, []))
 
     def test_inside_a_write_it_sees_that_transaction(self):
         def function(c):
             c.execute(INSERT, [0])
-            return c.optimistic(self.count_up)[1][0].fetchall(), c.execute(COUNT).fetchone()
+            return optimistic(c, self.count_up)[1][0].fetchall(), c.execute(COUNT).fetchone()
 
         self.assertEqual((self.connect().write(function), self.runs), (([(1,)], (2,)), ["locked"]))
 
@@ -218,7 +222,7 @@ class SerialReplay(NodeTest):
 
         seed = next(self.seeds)
         try:
-            seen, results = connection.optimistic(function)
+            seen, results = optimistic(connection, function)
             self.commits[results[0].lastrowid] = seed, seen
         except Refusal as refusal:
             self.refusals[seed] = refusal.args[0]

@@ -25,7 +25,7 @@ def visit(c):
     return number
 
 def application(environment, start_response):
-    number = connection.write(visit)
+    number = connection.write(visit, repeatable=True)
     start_response("200 OK", [])
     return [b"%d" % number]
 """

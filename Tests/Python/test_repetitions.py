@@ -1,8 +1,6 @@
 """A repetition starts from the state before the call. Plain sqlite3, which repeats nothing, has the right values."""
 
 import contextlib
-import csv
-import io
 import sqlite3
 
 import dqlite
@@ -31,8 +29,15 @@ class Counts(NodeTest):
                 self.link.cut()
 
         runs = []
-        self.check(lambda c: c.write(function))
+        self.check(lambda c: c.write(function, repeatable=True))
         self.assertEqual(len(runs), 3)
+
+    def test_a_call_that_the_program_repeats(self):
+        def by_hand(c):
+            self.fails(dqlite.OperationalError, "not committed", c.write, lambda c: (c.execute(LINE), self.link.cut()))
+            c.write(lambda c: c.execute(LINE))
+
+        self.check(by_hand)
 
     def test_a_transaction_that_the_program_repeats(self):
         def by_hand(c):
@@ -53,46 +58,3 @@ class Counts(NodeTest):
         self.assertRaises(dqlite.OperationalError, connection.commit)
         connection.rollback()
         self.assertEqual(connection.execute("SELECT last_insert_rowid()").fetchone(), (7,))
-
-
-class Iterators(NodeTest):
-    def write_twice(self, connection, rows):
-        """The first run loses its leader just before the commit."""
-        def function(c):
-            runs.append(c.write(lambda c: c.executemany(INSERT, rows())))
-            if len(runs) == 1:
-                self.link.cut()
-
-        runs = []
-        connection.write(function)
-
-    def test_an_iterator_of_an_earlier_run_is_refused(self):
-        class Wrapper:
-            def __iter__(self, rows=iter([[1], [2]])):  # noqa: B008
-                return rows
-
-        connection = self.connect_with_table()
-        for rows in csv.reader(io.StringIO("1\n2\n")), ([x] for x in (1, 2)), zip([1, 2], strict=True), Wrapper():
-            with self.subTest(rows):
-                error = self.fails(
-                    dqlite.ProgrammingError, "not committed", self.write_twice, connection, lambda rows=rows: rows)
-                self.assertIn("pass a list", str(error))
-                self.assertEqual(self.stored(), [])
-
-    def test_other_inputs_start_again(self):
-        connection, keys = self.connect_with_table(), {(3,): None}.keys()
-        cursor = connection.cursor()
-        for rows in lambda: [[1]], lambda: iter([[2]]), lambda: keys, lambda: cursor.execute("VALUES (4)"):
-            self.write_twice(connection, rows)
-        self.assertEqual(self.stored(), [1, 2, 3, 4])
-
-    def test_one_run_or_a_later_call_can_continue_an_iterator(self):
-        def function(c):
-            with contextlib.suppress(dqlite.IntegrityError):
-                c.executemany(INSERT, rows)
-            self.assertRaises(dqlite.IntegrityError, c.executemany, INSERT, rows)
-
-        connection, rows = self.connect_with_table(), iter([[1], [1], [2], [2], [3]])
-        connection.write(function)
-        connection.write(lambda c: c.executemany(INSERT, rows))
-        self.assertEqual(self.stored(), [1, 2, 3])

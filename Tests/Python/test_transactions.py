@@ -1,13 +1,17 @@
 """Outcomes, write() and read(), and sessions. A cut link has the effects of a failover."""
 
 import contextlib
+import functools
 import re
 import sqlite3
+import tempfile
+import threading
 
 import dqlite
-from support import ENDLESS, ROOT, NodeTest
+from support import ENDLESS, ROOT, NodeTest, wait_until
 
 INSERT = "INSERT INTO t VALUES (?)"
+LIKE = "SELECT 'a' LIKE 'A'"
 MANY = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, zeroblob(1000) FROM n"
 
 
@@ -86,6 +90,29 @@ class Outcomes(NodeTest):
         self.fails(dqlite.OperationalError, "not committed", connection.execute, ENDLESS)
         self.assertFalse(connection.in_transaction)
 
+    def test_the_message_of_a_lock_is_that_of_sqlite3(self):
+        def messages(connect):
+            with contextlib.closing(connect()) as holder, contextlib.closing(connect(timeout=0.3)) as waiter:
+                waiter.execute("SELECT 1")
+                holder.execute("BEGIN IMMEDIATE")
+                for pragma in "SELECT 1", "PRAGMA busy_timeout = 1":
+                    waiter.execute(pragma)
+                    with self.assertRaises(sqlite3.OperationalError) as caught:
+                        waiter.execute("BEGIN IMMEDIATE")
+                    errors.append(caught.exception)
+                    yield caught.exception.args
+
+        folder, errors = self.enterContext(tempfile.TemporaryDirectory()), []
+        plain = functools.partial(sqlite3.connect, f"{folder}/a")
+        self.assertEqual(list(messages(self.connect)), list(messages(plain)))
+        self.assertIn("Connection.timeout", errors[0].__notes__[0])
+
+    def test_text_factory_is_not_ignored(self):
+        connection = self.connect()
+        connection.text_factory = str
+        self.assertRaises(dqlite.NotSupportedError, setattr, connection, "text_factory", bytes)
+        self.assertIs(connection.text_factory, str)
+
     def test_a_timeout_of_zero_does_not_wait_for_the_lock(self):
         holder, connection = self.connect_with_table(), self.connect(timeout=0)
         holder.execute(INSERT, [1])
@@ -146,7 +173,7 @@ class Functions(NodeTest):
                         raise ValueError
                 return len(runs)
 
-            self.assertEqual(connection.write(function), 2, ending)
+            self.assertEqual(connection.write(function, repeatable=True), 2, ending)
         self.assertEqual(self.stored(), [0, 1, 2, 3])
 
     def test_ctrl_c_after_a_failover_is_not_lost(self):
@@ -156,7 +183,7 @@ class Functions(NodeTest):
                 c.execute("SELECT 1")
             raise KeyboardInterrupt
 
-        self.assertRaises(KeyboardInterrupt, self.connect().write, function)
+        self.assertRaises(KeyboardInterrupt, self.connect().write, function, repeatable=True)
 
     def test_a_write_after_a_rollback_reads_its_rows(self):
         connection = self.connect_with_table()
@@ -199,7 +226,7 @@ class Functions(NodeTest):
             dqlite.Connection.__enter__,
         ]:
             with self.subTest(misuse), self.assertRaises(dqlite.ProgrammingError):
-                connection.write(lambda c, misuse=misuse: c.execute(INSERT, [1]) and misuse(c))
+                connection.write(lambda c, misuse=misuse: c.execute(INSERT, [1]) and misuse(c), repeatable=True)
         self.assertRaises(dqlite.ProgrammingError, connection.read(lambda c: c.execute(MANY)).fetchone)
         connection.execute(INSERT, [1])
         self.assertRaises(dqlite.ProgrammingError, connection.write, self.fail)
@@ -216,9 +243,79 @@ class Sessions(NodeTest):
         row = connection.execute("SELECT *, last_insert_rowid() FROM pragma_recursive_triggers").fetchone()
         self.assertEqual(row, (1, 1))
 
-    def test_a_later_setting_does_not_vanish_silently(self):
+    def test_each_setting_of_sqlite_survives_a_failover(self):
+        def settings(c):
+            return {name: c.execute(f"PRAGMA {name}").fetchall() for name in names}, c.execute(LIKE).fetchall()
+
+        names = """foreign_keys recursive_triggers ignore_check_constraints reverse_unordered_selects automatic_index
+            legacy_alter_table cell_size_check secure_delete trusted_schema cache_size busy_timeout
+            query_only""".split()
+        forms = {
+            "statements": lambda c, all_sql: [c.execute(sql) for sql in all_sql],
+            "script": lambda c, all_sql: c.executescript(";".join(["CREATE TABLE IF NOT EXISTS t (x)"] + all_sql)),
+        }
+        for form, run in forms.items():
+            connection, plain = self.connect(), self.enterContext(contextlib.closing(sqlite3.connect(":memory:")))
+            for value in 0, 1, 0:
+                for c in connection, plain:
+                    run(c, [f"PRAGMA {name} = {value}" for name in ["case_sensitive_like", *names]])
+                self.link.cut()
+                self.assertEqual(settings(connection), settings(plain), form)
+
+    def test_the_first_write_to_a_full_text_index_waits_after_a_failover(self):
+        def insert_while_locked(number):
+            holder.execute(INSERT, [-number])
+            sent = self.sent("'waiter'")
+            commit = threading.Thread(
+                target=lambda: (wait_until(lambda: self.sent("'waiter'") > sent), holder.commit()))
+            commit.start()
+            try:
+                connection.execute(sql, [number])
+            finally:
+                commit.join()
+
+        connection, sql = self.connect_with_table(), f"{INSERT} /* 'waiter' */"
+        holder = self.enterContext(contextlib.closing(dqlite.connect(self.node.address, self.database, timeout=60)))
+        connection.executescript("""CREATE VIRTUAL TABLE words USING fts5(x); PRAGMA recursive_triggers = ON;
+            CREATE TRIGGER copy AFTER INSERT ON t BEGIN INSERT INTO words VALUES (new.x); END""")
+        connection.executemany(sql, [])
+        connection.rollback()
+        for number in range(1, 7):
+            self.link.cut()
+            if number % 2:
+                connection.execute("BEGIN")
+            insert_while_locked(number)
+            connection.commit()
+        # A transaction that has returned rows must not move to another snapshot.
+        connection.execute("BEGIN").execute("SELECT count(*) FROM t").fetchall()
+        self.assertRaisesRegex(dqlite.OperationalError, "database is locked", insert_while_locked, 7)
+        connection.rollback()
+        self.assertEqual(self.stored(), [x for x in range(-7, 7) if x])
+
+    def test_a_setting_outlasts_its_lost_transaction(self):
+        def function(c):
+            runs.append(c.execute(LIKE).fetchone())
+            c.execute("PRAGMA case_sensitive_like = ON")
+            self.link.cut()
+
+        connection, runs = self.connect(), []
+        # A second run would begin with the setting of the first.
+        with self.assertRaisesRegex(dqlite.OperationalError, "has changed a setting"):
+            connection.write(function, repeatable=True)
+        self.assertEqual((runs, connection.execute(LIKE).fetchone()), ([(1,)], (0,)))
+
+    def test_data_version_shows_a_commit_around_a_failover(self):
+        connection, other = self.connect_with_table(), self.connect(isolation_level=None)
+        for number in range(3):
+            before = connection.execute("PRAGMA data_version").fetchone()
+            self.assertEqual(connection.execute("PRAGMA data_version").fetchone(), before)
+            self.link.cut()
+            other.execute(INSERT, [number])
+            self.assertNotEqual(connection.execute("PRAGMA data_version").fetchone(), before)
+
+    def test_a_temporary_table_does_not_vanish_silently(self):
         connection = self.connect_with_table()
-        connection.execute("PRAGMA foreign_keys = OFF")
+        connection.executescript("PRAGMA foreign_keys = OFF; CREATE TEMP TABLE t (x)")
         self.link.cut()
         for _ in range(2):
             error = self.fails(dqlite.SessionLostError, "not committed", connection.execute, "DROP TABLE t")
