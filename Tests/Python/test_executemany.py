@@ -101,7 +101,7 @@ class RandomCalls(NodeTest):
                 for sql, rows in random_calls(generator) if "ROLLBACK" not in sql]
             plain.execute("BEGIN")
             with self.cut_before(generator.randrange(20)):
-                seen = ours.write(lambda c, calls=calls: observe(c, calls, is_failover))
+                seen = ours.write(lambda c, calls=calls: observe(c, calls, is_failover), repeatable=True)
             self.assertEqual(seen, observe(plain, calls), f"seed {seed}")
             self.assertEqual(ours.execute(STATE).fetchall(), plain.execute(STATE).fetchall(), f"seed {seed}")
 

@@ -1,4 +1,6 @@
-"""Runs programs from PyPI on three nodes and on sqlite3, with only their URL changed, and compares their data.
+"""Runs programs from PyPI on three nodes and on sqlite3, and compares their data.
+
+Only their URL or their connection differs.
 
 Usage: compare.py DQLITE [MODULE...]
 
@@ -31,8 +33,11 @@ from alchemy_workers import find_leader  # noqa: E402
 from local_nodes import local_nodes, wait_until  # noqa: E402
 from storages import WORKERS, Cluster, Files  # noqa: E402
 
-PROGRAMS = ["alembic_upgrades", "apscheduler_jobs", "celery_results", "fastapi_service", "kombu_queue", "optuna_study"]
-# A session that has changed a setting ends with its leader, so these migrations run without restarts.
+PROGRAMS = [
+    "alembic_upgrades", "apscheduler_jobs", "casbin_policies", "celery_results", "dataset_tables", "fastapi_async",
+    "fastapi_service", "huey_tasks", "kombu_queue", "optuna_study", "persistent_queue", "sqlite_utils_tables",
+]
+# These run once, without restarts.
 MIGRATIONS = ["alembic_foreign_keys", "pandas_tables"]
 RESTARTS = 10
 forking = multiprocessing.get_context("fork")

@@ -73,10 +73,14 @@ def prepare(storage):
         session.commit()
 
 
-@contextlib.contextmanager
 def steps(storage, worker):
+    return serve(application(connect(storage)), worker)
+
+
+@contextlib.contextmanager
+def serve(service, worker):
     listener = socket.create_server(("127.0.0.1", 0))
-    server = uvicorn.Server(uvicorn.Config(application(connect(storage)), log_config=None))
+    server = uvicorn.Server(uvicorn.Config(service, log_config=None))
     thread = threading.Thread(target=server.run, args=([listener],), daemon=True)
     thread.start()
 

@@ -1,15 +1,27 @@
 """The two places in which a program can keep its databases."""
 
+import contextlib
+import sqlite3
 import subprocess
+from unittest import mock
 
 from sqlalchemy import NullPool, create_engine
+
+import dqlite
 
 WORKERS = 4
 # The seconds for anything that is expected to succeed, even on a busy machine.
 PATIENCE = 60
+_connect = sqlite3.connect
 
 
 class Storage:
+    @contextlib.contextmanager
+    def instead_of_files(self, database):
+        """For programs that call sqlite3.connect themselves."""
+        with mock.patch("sqlite3.connect", lambda _, **options: self.connect(database, **options)):
+            yield
+
     def rows(self, database, **queries):
         """Returns the schema, and the sorted rows of each query."""
         # SQLAlchemy creates the constraints of some tables in a random order, so this leaves out the text.
@@ -32,6 +44,12 @@ class Files(Storage):
     def url(self, database):
         return f"sqlite:///{self.folder}/{database}?timeout={PATIENCE}"
 
+    def async_url(self, database):
+        return self.url(database).replace("sqlite:", "sqlite+aiosqlite:")
+
+    def connect(self, database, **options):
+        return _connect(f"{self.folder}/{database}", **options | {"timeout": PATIENCE})
+
     def pipe(self, database, script):
         subprocess.run(["sqlite3", "-bail", f"{self.folder}/{database}"], input=script, text=True, check=True,
                        stdout=subprocess.DEVNULL)
@@ -47,6 +65,12 @@ class Cluster(Storage):
     def url(self, database):
         options = f"addresses={self.addresses}&isolation_level=READ+COMMITTED&timeout={PATIENCE}"
         return f"sqlite+dqlite:///{database}?{options}"
+
+    def async_url(self, database):
+        return self.url(database).replace("+dqlite:", "+dqlite_async:")
+
+    def connect(self, database, **options):
+        return dqlite.connect(self.addresses, database, **options | {"timeout": PATIENCE})
 
     def pipe(self, database, script):
         subprocess.run([self.program, "sql", "--members", self.addresses, database], input=script, text=True,
