@@ -3,7 +3,11 @@
 import contextlib
 import itertools
 import sqlite3
+import subprocess
 import threading
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import dqlite
 from support import IS_FULL_SIZE, PATIENCE, PROGRAM, NodeTest, local_nodes, wait_until
@@ -91,6 +95,73 @@ class Streams(NodeTest):
         source = connection.execute(LARGE, [600])
         connection.write(lambda c: c.executemany(INSERT, ([i] for i, _ in source if i % 200 == 0)))
         self.assertEqual(self.stored(), [200, 400, 600])
+
+
+class PlannedRestarts(unittest.TestCase):
+    def test_no_call_fails_or_runs_twice(self):
+        def insert(c, seconds=0):
+            """Returns the number of its rows."""
+            end = time.monotonic() + seconds
+            for count in itertools.count(1):
+                c.execute(INSERT, [next(numbers)])
+                if time.monotonic() >= end:
+                    return count
+                time.sleep(0.05)
+
+        def ordinarily(c):
+            with c:
+                return insert(c, 0.3)
+
+        def read_slowly(c):
+            counts = {(time.sleep(0.05), c.execute(COUNT).fetchone()) for _ in range(10)}
+            return len(counts) - 1
+
+        def optimistically(c):
+            return c.optimistic(lambda c, writes: c.execute("SELECT 0").fetchone()[0], repeatable=False)[0]
+
+        def work(index, call):
+            with contextlib.closing(dqlite.connect(members, "restarts", timeout=PATIENCE)) as connection:
+                connection.execute("PRAGMA recursive_triggers = ON")
+                total = 0
+                while not has_ended.wait(0.02):
+                    total += call(connection)
+                    counts[index] += 1
+                return total
+
+        def wait_for_calls():
+            before = list(counts)
+            wait_until(lambda: any(each.done() for each in results) or all(map(int.__gt__, counts, before)))
+
+        def leader():
+            command = [PROGRAM, "member", "list", "--members", members]
+            lines = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE).stdout.splitlines()
+            if sum("voter" in line for line in lines) == 2:
+                return next((n for n in nodes for line in lines if "leader" in line and n.address in line), None)
+
+        calls = [
+            lambda c: c.write(insert), lambda c: c.write(lambda c: insert(c, 1)), ordinarily,
+            lambda c: c.read(read_slowly), optimistically]
+        numbers, counts, has_ended = itertools.count(), [0] * len(calls), threading.Event()
+        with local_nodes(PROGRAM, 3) as nodes, ThreadPoolExecutor(len(calls)) as pool:
+            for node in nodes:
+                node.start(*["--join", nodes[0].address] * (node is not nodes[0]))
+            members = ",".join(node.address for node in nodes)
+            idle = self.enterContext(contextlib.closing(dqlite.connect(members, "restarts", timeout=PATIENCE)))
+            idle.executescript("CREATE TABLE t (x); BEGIN; SELECT * FROM t")
+            results = [pool.submit(work, *each) for each in enumerate(calls)]
+            try:
+                for _ in range(20 if IS_FULL_SIZE else 2):
+                    found = []
+                    wait_until(lambda found=found: found.append(leader()) or found[-1])
+                    wait_for_calls()
+                    found[-1].stop()
+                    found[-1].start()
+                wait_for_calls()
+            finally:
+                has_ended.set()
+            total = sum(each.result() for each in results)
+            idle.rollback()
+            self.assertEqual(idle.execute("SELECT count(*), max(x) + 1 FROM t").fetchone(), (total, total))
 
 
 class Optimistic(NodeTest):

@@ -14,6 +14,8 @@ def prepare(storage):
 def steps(storage, worker):
     with Database(storage.connect("notes")) as database:
         notes = database["note"]
+        # In sqlite3, a transaction cannot wait for the lock if it is the first to use the index on its connection.
+        assert not list(notes.search("nothing"))
 
         def step(number):
             id = 1000 * number + worker
