@@ -93,8 +93,7 @@ enum PragmaPolicy {
         }
     }
 
-    /// The PRAGMAs that change only their own connection, and that may have any value. The C client has to know each of
-    /// them, in `scan_settings`.
+    /// The PRAGMAs that change only their own connection, and that may have any value.
     static let settings: Set<String> = [
         "foreign_keys", "defer_foreign_keys", "recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
         "query_only", "reverse_unordered_selects", "automatic_index", "analysis_limit", "legacy_alter_table",
