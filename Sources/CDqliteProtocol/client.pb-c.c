@@ -4110,7 +4110,7 @@ const ProtobufCMessageDescriptor dqlite__begin_turn_request__descriptor =
   (ProtobufCMessageInit) dqlite__begin_turn_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__turn_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__turn_response__field_descriptors[6] =
 {
   {
     "index",
@@ -4172,18 +4172,31 @@ static const ProtobufCFieldDescriptor dqlite__turn_response__field_descriptors[5
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "time_zone_digest",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__TurnResponse, time_zone_digest),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__turn_response__field_indices_by_name[] = {
   0,   /* field[0] = index */
   4,   /* field[4] = sqlite_version */
   1,   /* field[1] = tickets */
   2,   /* field[2] = time_ms */
+  5,   /* field[5] = time_zone_digest */
   3,   /* field[3] = wait_microseconds */
 };
 static const ProtobufCIntRange dqlite__turn_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor dqlite__turn_response__descriptor =
 {
@@ -4193,7 +4206,7 @@ const ProtobufCMessageDescriptor dqlite__turn_response__descriptor =
   "Dqlite__TurnResponse",
   "dqlite",
   sizeof(Dqlite__TurnResponse),
-  5,
+  6,
   dqlite__turn_response__field_descriptors,
   dqlite__turn_response__field_indices_by_name,
   1,  dqlite__turn_response__number_ranges,

@@ -397,6 +397,8 @@ public nonisolated struct Dqlite_TurnResponse: Sendable {
 
   public var sqliteVersion: UInt64 = 0
 
+  public var timeZoneDigest: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2174,7 +2176,7 @@ nonisolated extension Dqlite_BeginTurnRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_TurnResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".TurnResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}index\0\u{1}tickets\0\u{3}time_ms\0\u{3}wait_microseconds\0\u{3}sqlite_version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}index\0\u{1}tickets\0\u{3}time_ms\0\u{3}wait_microseconds\0\u{3}sqlite_version\0\u{3}time_zone_digest\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2187,6 +2189,7 @@ nonisolated extension Dqlite_TurnResponse: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.timeMs) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.waitMicroseconds) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.sqliteVersion) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.timeZoneDigest) }()
       default: break
       }
     }
@@ -2208,6 +2211,9 @@ nonisolated extension Dqlite_TurnResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if self.sqliteVersion != 0 {
       try visitor.visitSingularUInt64Field(value: self.sqliteVersion, fieldNumber: 5)
     }
+    if self.timeZoneDigest != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeZoneDigest, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2217,6 +2223,7 @@ nonisolated extension Dqlite_TurnResponse: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.timeMs != rhs.timeMs {return false}
     if lhs.waitMicroseconds != rhs.waitMicroseconds {return false}
     if lhs.sqliteVersion != rhs.sqliteVersion {return false}
+    if lhs.timeZoneDigest != rhs.timeZoneDigest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -529,10 +529,15 @@ struct  Dqlite__TurnResponse
    * The leader's `sqlite3_libversion_number`. Another version can compute other results.
    */
   uint64_t sqlite_version;
+  /*
+   * A digest of the leader's time zone, on which SQL's `localtime` and `utc` depend. A leader that omits it also does
+   * not finish a turn before it transfers its leadership.
+   */
+  uint64_t time_zone_digest;
 };
 #define DQLITE__TURN_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__turn_response__descriptor) \
-    , 0, 0,NULL, 0, 0, 0 }
+    , 0, 0,NULL, 0, 0, 0, 0 }
 
 
 /*

@@ -14,6 +14,9 @@ public struct TurnResponse: Hashable, Sendable {
     public var waitMicroseconds: UInt64
     /// The leader's `sqlite3_libversion_number`. Another version can compute other results.
     public var sqliteVersion: UInt64
+    /// A digest of the leader's time zone, on which SQL's `localtime` and `utc` depend. A leader that omits it also
+    /// does not finish a turn before it transfers its leadership.
+    public var timeZoneDigest: UInt64
 
     @inlinable
     public init(
@@ -21,13 +24,15 @@ public struct TurnResponse: Hashable, Sendable {
         tickets: [UInt64] = [],
         timeMilliseconds: UInt64 = 0,
         waitMicroseconds: UInt64 = 0,
-        sqliteVersion: UInt64 = 0
+        sqliteVersion: UInt64 = 0,
+        timeZoneDigest: UInt64 = 0
     ) {
         self.index = index
         self.tickets = tickets
         self.timeMilliseconds = timeMilliseconds
         self.waitMicroseconds = waitMicroseconds
         self.sqliteVersion = sqliteVersion
+        self.timeZoneDigest = timeZoneDigest
     }
 }
 
@@ -54,6 +59,7 @@ extension TurnResponse: ProtobufMessage {
         if self.timeMilliseconds != 0 { size &+= 1 &+ varintSize(self.timeMilliseconds) }
         if self.waitMicroseconds != 0 { size &+= 1 &+ varintSize(self.waitMicroseconds) }
         if self.sqliteVersion != 0 { size &+= 1 &+ varintSize(self.sqliteVersion) }
+        if self.timeZoneDigest != 0 { size &+= 1 &+ varintSize(self.timeZoneDigest) }
         return size
     }
 
@@ -69,6 +75,7 @@ extension TurnResponse: ProtobufMessage {
         if self.timeMilliseconds != 0 { writer.varint(self.timeMilliseconds, key: ProtobufKey.timeMilliseconds) }
         if self.waitMicroseconds != 0 { writer.varint(self.waitMicroseconds, key: ProtobufKey.waitMicroseconds) }
         if self.sqliteVersion != 0 { writer.varint(self.sqliteVersion, key: ProtobufKey.sqliteVersion) }
+        if self.timeZoneDigest != 0 { writer.varint(self.timeZoneDigest, key: ProtobufKey.timeZoneDigest) }
     }
 
     @inlinable
@@ -84,6 +91,7 @@ extension TurnResponse: ProtobufMessage {
             case ProtobufKey.timeMilliseconds: self.timeMilliseconds = try reader.varint()
             case ProtobufKey.waitMicroseconds: self.waitMicroseconds = try reader.varint()
             case ProtobufKey.sqliteVersion: self.sqliteVersion = try reader.varint()
+            case ProtobufKey.timeZoneDigest: self.timeZoneDigest = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -98,5 +106,6 @@ extension TurnResponse {
         @inlinable public static var timeMilliseconds: UInt32 { 24 }
         @inlinable public static var waitMicroseconds: UInt32 { 32 }
         @inlinable public static var sqliteVersion: UInt32 { 40 }
+        @inlinable public static var timeZoneDigest: UInt32 { 48 }
     }
 }
