@@ -33,17 +33,23 @@ struct Payment {
     }
 
     /// Waits for the result of each statement, as pgbench does.
-    func run(in database: DqliteDatabase, options: DqliteCallOptions) async throws {
-        try await database.withTransaction(retry: .ifNotCommitted, options: options) { transaction in
-            try await transaction.execute(self.update)
-            _ = try await transaction.value(self.select, as: Int.self)
-            for query in self.rest { try await transaction.execute(query) }
-        }
+    private func run(in transaction: DqliteTransaction) async throws {
+        try await transaction.execute(self.update)
+        _ = try await transaction.value(self.select, as: Int.self)
+        for query in self.rest { try await transaction.execute(query) }
+    }
+
+    func write(to database: some DqliteQueryable, repeatable: Bool) async throws {
+        try await database.write(repeatable: repeatable) { try await self.run(in: $0) }
+    }
+
+    func runWithoutGroupCommit(in database: DqliteDatabase) async throws {
+        try await database.withTransaction(repeatable: true) { try await self.run(in: $0) }
     }
 
     /// Reads first, because such a transaction cannot read its own writes.
     func runOptimistically(in database: DqliteDatabase) async throws {
-        try await database.withOptimisticTransaction { snapshot, writes in
+        try await database.withOptimisticTransaction(repeatable: true) { snapshot, writes in
             _ = try await snapshot.value(self.select, as: Int.self)
             for query in [self.update] + self.rest { writes.add(query) }
         }

@@ -41,7 +41,7 @@ final class Writer: Service {
             switch try await self.outcome(of: write, rows: rows) {
             case .committed: return MemberEvent.acknowledged(number: write.number).report()
             // The client has already retried a single statement for several seconds. It would also retry transactions
-            // with `retry: .ifNotCommitted`, but the demo repeats them itself, so that it can count them.
+            // with `repeatable: true`, but the demo repeats them itself, so that it can count them.
             case .notCommitted: MemberEvent.repeated(number: write.number).report()
             // Repeating the write could insert the rows twice. A real application would look for the rows first, or use
             // a unique key. The demo only counts these writes.

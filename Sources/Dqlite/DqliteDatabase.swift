@@ -401,18 +401,20 @@ extension DqliteDatabase: DqliteQueryable {
     }
 
     public func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
-        return try await self.client.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
+        return try await self.client.withTransaction(
+            mode, repeatable: repeatable, options: options, file: file, line: line, body)
     }
 
     public func withOptimisticTransaction<Value>(
-        options: DqliteCallOptions, file: String, line: Int,
+        repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
         if self.isMigrating { try await self.awaitMigrations(options, file, line) }
-        return try await self.client.withOptimisticTransaction(options: options, file: file, line: line, body)
+        return try await self.client.withOptimisticTransaction(
+            repeatable: repeatable, options: options, file: file, line: line, body)
     }
 }

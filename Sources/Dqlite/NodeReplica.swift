@@ -12,6 +12,8 @@ struct NodeReplica: OwnReplica {
 
     func expectTurn(on eventLoop: any EventLoop) { self.node?.makeCaller(on: eventLoop)?.followCommits() }
 
+    func hasTimeZone(of turn: TurnResponse) -> Bool { turn.hasOwnTimeZone }
+
     func openCopy(
         of database: String, for turn: TurnResponse, on eventLoop: any EventLoop,
         completion: @escaping @Sendable ((any PrivateCopy)?) -> Void

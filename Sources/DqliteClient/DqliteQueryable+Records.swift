@@ -131,12 +131,22 @@ extension DqliteRowSequence.AsyncIterator {
     fileprivate mutating func atMostOne<Element>(
         of query: DqliteQuery, file: String, line: Int, _ decode: (DqliteRow) throws(DqliteDecodingError) -> Element
     ) async throws(DqliteError) -> Element? {
-        guard let row = try await self.next() else { return nil }
-        let element = try self.decoded(row, decode)
-        guard try await self.next() != nil else { return element }
-        throw self.within(
-            DqliteError(
-                .severalRows, outcome: self.outcome, reason: "the statement returned more than one row",
-                sql: query.sql, file: file, line: line))
+        var element: Element?
+        while true {
+            let step: DqliteRowSequence.Step
+            if let row = try self.nextHere() { step = .row(row) } else { step = try await self.nextToCollect() }
+            switch step {
+            case .row(let row):
+                guard case .none = element else {
+                    throw self.within(
+                        DqliteError(
+                            .severalRows, outcome: self.outcome, reason: "the statement returned more than one row",
+                            sql: query.sql, file: file, line: line))
+                }
+                element = .some(try self.decoded(row, decode))
+            case .restart: element = .none
+            case .end: return element
+            }
+        }
     }
 }

@@ -28,7 +28,7 @@ public protocol DqliteQueryable: Sendable {
     ///
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     nonisolated(nonsending) func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String,
         line: Int, _ body: nonisolated(nonsending) (DqliteTransaction) async throws -> Value
     ) async throws -> Value
 
@@ -36,7 +36,7 @@ public protocol DqliteQueryable: Sendable {
     ///
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     nonisolated(nonsending) func withOptimisticTransaction<Value>(
-        options: DqliteCallOptions, file: String, line: Int,
+        repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: nonisolated(nonsending) (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults)
 }
@@ -83,20 +83,17 @@ extension DqliteQueryable {
 
     /// Runs `body` in a transaction. Commits the transaction if `body` returns, and rolls it back if `body` throws.
     ///
-    /// Prefer ``write(timeout:file:line:_:)``, which survives a failover. Use this function if `body` must run at most
-    /// once, or must see only committed rows.
+    /// Prefer ``write(repeatable:timeout:file:line:_:)``, which is faster with concurrent writers. Use this function
+    /// for another mode, for options, or if `body` must see only committed rows.
     ///
     /// Run all statements in `body` on `transaction`, because no other session can write until the transaction ends. If
     /// you call `withTransaction` on `transaction`, it creates a savepoint. If the inner closure throws, the outer
     /// closure can catch the error and continue.
     ///
-    /// With ``DqliteTransactionRetry/ifNotCommitted``, a client runs `body` again after a temporary error, such as a
-    /// failure of the leader, until the call's timeout. Make sure that everything that `body` does outside of the
-    /// transaction can be repeated.
-    ///
     /// - Parameters:
     ///   - mode: How the transaction begins.
-    ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
+    ///   - repeatable: Whether a client may call `body` again after a temporary error, as in
+    ///     ``write(repeatable:timeout:file:line:_:)``.
     ///   - options: Overrides for BEGIN and COMMIT. The timeout also limits the time for retries.
     ///   - fileID: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
@@ -104,11 +101,11 @@ extension DqliteQueryable {
     /// - Throws: The error that `body` throws, or ``DqliteError`` if the transaction cannot begin or be committed.
     @discardableResult
     public func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode = .immediate, retry: DqliteTransactionRetry = .never,
+        _ mode: DqliteTransaction.Mode = .immediate, repeatable: Bool = false,
         options: DqliteCallOptions = .defaults, fileID: String = #fileID, line: Int = #line,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.withTransaction(mode, retry: retry, options: options, file: fileID, line: line, body)
+        try await self.withTransaction(mode, repeatable: repeatable, options: options, file: fileID, line: line, body)
     }
 }
 

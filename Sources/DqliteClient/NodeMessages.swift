@@ -6,6 +6,8 @@ extension DqliteError {
     /// The reason for a rejection, if its code has several.
     enum Cause {
         case unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload, tooLong
+        /// The node is stopping, or replacing its databases.
+        case engineClosed
     }
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
@@ -37,6 +39,8 @@ extension DqliteError.ServerInfo {
             "the transaction was rolled back because it was open for longer", "interrupted: the request ran for longer",
         ]
         if limits.contains(where: { message.hasPrefix($0) }) { return .tooLong }
+        let closings: [String] = ["interrupted: the node ", "the node is receiving a snapshot"]
+        if closings.contains(where: { message.hasPrefix($0) }) { return .engineClosed }
         let kinds = ["table", "column", "function", "collation sequence", "module"]
         if kinds.contains(where: { message.hasPrefix("no such \($0): ") }) || message.hasPrefix("unknown function: ") {
             return .missingName

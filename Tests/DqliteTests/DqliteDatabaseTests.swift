@@ -139,7 +139,7 @@ struct DqliteDatabaseTests {
             let library = Self.database(.init(dataDirectory: path + "/data"))
             try await Self.run([library]) {
                 try await library.waitUntilReady()
-                try await library.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await library.withTransaction(repeatable: true) { transaction in
                     try await transaction.execute("INSERT INTO book (title) VALUES ('Earthsea')")
                     await #expect(throws: NotFound.self) {
                         try await transaction.withTransaction { nested in

@@ -168,21 +168,21 @@ struct EveryCopyTests {
             let error = await #expect(throws: DqliteError.self) { try await transaction.execute(insert) }
             #expect(error?.server?.resultCodeName == "SQLITE_READONLY")
         }
-        try await database.withReadOnlyTransaction { transaction in
+        try await database.read { transaction in
             #expect(try await self.count("read only", in: transaction) == 0)
             try await Task.detached { _ = try await database.execute(insert) }.value
             #expect(try await self.count("read only", in: transaction) == 0)
-            try await transaction.withReadOnlyTransaction { await check($0) }
+            try await transaction.read { await check($0) }
             await check(transaction)
         }
         // Transactions and connections can write again afterwards.
         try await database.withTransaction { transaction in
-            try await transaction.withReadOnlyTransaction { await check($0) }
+            try await transaction.read { await check($0) }
             try await transaction.execute(insert)
         }
         try await self.client(of: database).withConnection { connection in
             await #expect(throws: CancellationError.self) {
-                try await connection.withReadOnlyTransaction { _ in throw CancellationError() }
+                try await connection.read { _ in throw CancellationError() }
             }
             try await connection.execute(insert)
         }
@@ -238,7 +238,7 @@ struct EveryCopyTests {
                     group.addTask { try await locked.withTransaction { _ in } }
                     // These take all sessions that one database may have.
                     group.addTask {
-                        try await locked.withTransaction(.deferred, retry: .ifNotCommitted) {
+                        try await locked.withTransaction(.deferred, repeatable: true) {
                             _ = try await $0.execute("DELETE FROM owner")
                         }
                     }
@@ -271,7 +271,7 @@ struct EveryCopyTests {
                 }
                 guard number <= 300 else { continue }
                 group.addTask {
-                    try await database.withTransaction(retry: .ifNotCommitted) { transaction in
+                    try await database.withTransaction(repeatable: true) { transaction in
                         _ = try await transaction.execute("INSERT INTO event (kind) VALUES ('transaction')")
                     }
                 }

@@ -24,7 +24,7 @@ struct FailoverTests {
             let leader = try await cluster.leader()
             cluster.pause(leader)
             #expect(try await database.value("SELECT count(*) FROM book", as: Int.self) == 0)
-            try await database.withTransaction(retry: .ifNotCommitted) { transaction in
+            try await database.withTransaction(repeatable: true) { transaction in
                 try await transaction.execute("INSERT INTO book (title) VALUES ('Earthsea')")
             }
             #expect(try await cluster.leader(except: leader) != leader)

@@ -41,7 +41,8 @@ final class JobProgressTests: Sendable {
             case .batchInWrite: _ = try await database.write { [batch] in try await $0.execute(batch) }
             case .returning: _ = try await database.query(returning)
             case .returningInWrite: _ = try await database.write { try await $0.query(returning).collect() }
-            case .optimistic: _ = try await database.withOptimisticTransaction { _, batch in batch.add(query) }
+            case .optimistic:
+                _ = try await database.withOptimisticTransaction(repeatable: true) { _, batch in batch.add(query) }
             case .childTask:
                 async let result = database.execute(query)
                 _ = try await result

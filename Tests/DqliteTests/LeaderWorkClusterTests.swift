@@ -277,7 +277,7 @@ struct LeaderWorkClusterTests {
                 group.addTask { try await copy.execute(insert) }
                 group.addTask { try await copy.execute(insert) }
                 group.addTask {
-                    try await copy.withTransaction(retry: .ifNotCommitted) { _ = try await $0.execute(insert) }
+                    try await copy.withTransaction(repeatable: true) { _ = try await $0.execute(insert) }
                 }
             }
             try await eventually { Date().timeIntervalSince1970 > time + 0.01 }

@@ -136,7 +136,7 @@ struct LostResponseTests {
     @Test(arguments: Fault.allCases) func transactionCommitsOnce(fault: Fault) async throws {
         try await self.through(fault, at: "COMMIT") { client in
             var runs = 0
-            let value = try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+            let value = try await client.withTransaction(repeatable: true) { transaction in
                 runs += 1
                 return try await transaction.value("UPDATE counter SET n = n + 1 RETURNING n", as: Int.self)
             }

@@ -23,7 +23,7 @@ struct OptimisticTransactionTests {
         let setup = DqliteMigration("1", sql: "CREATE TABLE account AS SELECT 1 AS id, 100 AS balance")
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([setup])) { _, client in
             var seen: [Int] = []
-            try await client.withOptimisticTransaction { snapshot, writes in
+            try await client.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                 let balance: Int = try await snapshot.value(Self.balance)
                 if seen.isEmpty {
                     _ = try await Task.detached { try await client.execute("UPDATE account SET balance = 7") }.value
@@ -44,7 +44,7 @@ struct OptimisticTransactionTests {
                     for source in sources + sources {
                         group.addTask {
                             for _ in 0..<20 {
-                                try await source.withOptimisticTransaction { snapshot, writes in
+                                try await source.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                                     let balance = try await snapshot.value(Self.balance, as: Int.self)
                                     writes.add("UPDATE account SET balance = \(balance + 1) WHERE id = 1")
                                     writes.add("INSERT INTO event (text) VALUES (\(balance))")
@@ -92,7 +92,7 @@ struct OptimisticTransactionTests {
                     """)
                 let writesAnything = read.count.isMultiple(of: 2)
                 var runs = 0
-                let seen = try await database.withOptimisticTransaction { snapshot, writes in
+                let seen = try await database.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                     runs += 1
                     let seen = await rows(read, in: snapshot)
                     if runs == 1 { try await other.execute(DqliteQuery(unsafeSQL: write)) }
@@ -112,7 +112,7 @@ struct OptimisticTransactionTests {
         try await self.withCopies { database, other throws in
             var runs = 0
             await #expect(throws: Stop(balance: conflicts ? 7 : 100)) {
-                try await database.withOptimisticTransaction { snapshot, writes in
+                try await database.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                     runs += 1
                     let balance = try await snapshot.value(Self.balance, as: Int.self)
                     if conflicts, runs == 1 { try await other.execute("UPDATE account SET balance = 7") }
@@ -128,7 +128,7 @@ struct OptimisticTransactionTests {
     /// A session and a transaction run the closure with the lock at once.
     @Test func closureHasTheSameRulesWithAndWithoutTheLock() async throws {
         func check(_ source: some DqliteQueryable) async throws {
-            let (insert, results) = try await source.withOptimisticTransaction { snapshot, writes in
+            let (insert, results) = try await source.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                 let balance = try await snapshot.read { try await $0.value(Self.balance, as: Int.self) }
                 #expect(balance == 100)
                 let insert = writes.add("INSERT INTO event (text) VALUES ('a') RETURNING text")
@@ -138,7 +138,7 @@ struct OptimisticTransactionTests {
             }
             #expect(try results[insert].value(as: String.self) == "a")
             let failure = await #expect(throws: DqliteError.self) {
-                try await source.withOptimisticTransaction { snapshot, writes in
+                try await source.withOptimisticTransaction(repeatable: true) { snapshot, writes in
                     _ = try await snapshot.value(Self.balance, as: Int.self)
                     writes.add("DELETE FROM event")
                     writes.add("INSERT INTO account VALUES (1, 0)")
@@ -146,7 +146,7 @@ struct OptimisticTransactionTests {
             }
             #expect(failure?.isUniqueViolation == true && failure?.failedStatement == 1)
             await #expect(throws: DqliteError.self) {
-                try await source.withOptimisticTransaction { snapshot, _ in
+                try await source.withOptimisticTransaction(repeatable: true) { snapshot, _ in
                     _ = try await snapshot.query("DELETE FROM event RETURNING id")
                 }
             }
@@ -157,7 +157,9 @@ struct OptimisticTransactionTests {
             try await database.write { try await check($0) }
             #expect(try await database.value("SELECT count(*) FROM event", as: Int.self) == 3)
             let misuse = await #expect(throws: DqliteError.self) {
-                try await database.withOptimisticTransaction { _, _ in try await database.execute("DELETE FROM event") }
+                try await database.withOptimisticTransaction(repeatable: true) { _, _ in
+                    try await database.execute("DELETE FROM event")
+                }
             }
             #expect(misuse?.code == .transactionInProgress)
         }
@@ -169,7 +171,9 @@ struct OptimisticTransactionTests {
                 for _ in 0..<4 {
                     group.addTask {
                         for _ in 0..<40 {
-                            try await client.withOptimisticTransaction(options: .init(timeout: .seconds(60))) {
+                            try await client.withOptimisticTransaction(
+                                repeatable: true, options: .init(timeout: .seconds(60))
+                            ) {
                                 snapshot, writes in
                                 _ = try await snapshot.value(Self.balance, as: Int.self)
                                 writes.add("UPDATE account SET balance = balance + 1 WHERE id = 2")

@@ -71,7 +71,7 @@ struct OutboxClusterTests {
             try await #require(cluster.node(leader)).transferLeadership()
             #expect(try await cluster.leader() != leader)
         case .lock:
-            try await copy.withTransaction(retry: .ifNotCommitted, options: .patient) { _ in
+            try await copy.withTransaction(repeatable: true, options: .patient) { _ in
                 try await Task.sleep(for: Self.callTimeout * 1.4)
             }
         case .kill:

@@ -27,7 +27,7 @@ import Testing
                         for query in queries { batch.add(query) }
                         _ = try await client.execute(batch)
                     default:
-                        _ = try await client.withOptimisticTransaction { _, batch in
+                        _ = try await client.withOptimisticTransaction(repeatable: true) { _, batch in
                             for query in queries { batch.add(query) }
                         }
                     }

@@ -27,7 +27,7 @@ struct SharedCommitClusterTests {
                 repeat {
                     do {
                         outcome = .success(
-                            try await database.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) {
+                            try await database.withTransaction(repeatable: true, options: .sharingCommits) {
                                 let count = try await $0.value("SELECT count(*) FROM t", as: Int.self)
                                 counts.append(count)
                                 // The insert has not run yet, and this transaction has nothing to wait for.
@@ -75,7 +75,7 @@ struct SharedCommitClusterTests {
                     group.addTask {
                         var options = DqliteCallOptions.sharingCommits
                         options.timeout = .seconds(60)
-                        return try await database.withTransaction(retry: .ifNotCommitted, options: options) {
+                        return try await database.withTransaction(repeatable: true, options: options) {
                             let next = try await $0.value("SELECT count(*) FROM t", as: Int.self)
                             try await $0.execute("INSERT INTO t VALUES (\(next))")
                             return next
@@ -96,7 +96,7 @@ struct SharedCommitClusterTests {
                 var options = DqliteCallOptions.sharingCommits
                 options.timeout = .milliseconds(200)
                 let error = await #expect(throws: DqliteError.self) {
-                    try await database.withTransaction(retry: .ifNotCommitted, options: options) {
+                    try await database.withTransaction(repeatable: true, options: options) {
                         _ = try? await $0.execute("INSERT INTO t VALUES (1)")
                     }
                 }

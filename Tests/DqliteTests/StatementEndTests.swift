@@ -25,7 +25,7 @@ struct StatementEndTests {
     @Test(arguments: [Encoding.protobuf, .dqlite]) func triggerCommitsNothing(_ encoding: Encoding) async throws {
         try await self.with(encoding) { client throws in
             await #expect(throws: Mine.self) {
-                try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await client.withTransaction(repeatable: true) { transaction in
                     try await transaction.execute(DqliteQuery(unsafeSQL: Self.trigger))
                     throw Mine()
                 }
@@ -42,7 +42,7 @@ struct StatementEndTests {
     @Test(arguments: [Encoding.protobuf, .dqlite]) func ownCommitLeavesDoubt(_ encoding: Encoding) async throws {
         try await self.with(encoding) { client throws in
             let error = await #expect(throws: DqliteError.self) {
-                try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await client.withTransaction(repeatable: true) { transaction in
                     try await transaction.execute(DqliteQuery(unsafeSQL: Self.trigger + "; END"))
                     throw Mine()
                 }
@@ -55,7 +55,7 @@ struct StatementEndTests {
         try await self.with(.protobuf) { client throws in
             var runs = 0
             let error = await #expect(throws: DqliteError.self) {
-                try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await client.withTransaction(repeatable: true) { transaction in
                     runs += 1
                     _ = try? await transaction.execute("INSERT INTO t (b) VALUES (1), (1)")
                 }

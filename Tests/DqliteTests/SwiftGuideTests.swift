@@ -166,6 +166,12 @@ struct SwiftGuideTests {
             let first = try await status(1, as: 8, in: database)
             let repeated = try await status(1, as: 8, in: database)
             #expect(first == 201 && repeated == 200)
+            let item = 1
+            let left: Int = try await database.write(repeatable: true) { transaction in
+                try await transaction.execute("UPDATE item SET stock = stock + 10 WHERE id = \(item)")
+                return try await transaction.value("SELECT stock FROM item WHERE id = \(item)")
+            }
+            #expect(left == 13)
         }
     }
 
@@ -208,7 +214,7 @@ struct SwiftGuideTests {
     private struct SoldOut: Error {}
 
     private func sell(_ item: Int, as number: Int, in database: some DqliteQueryable) async throws -> Int64 {
-        let (sale, results) = try await database.withOptimisticTransaction { snapshot, writes in
+        let (sale, results) = try await database.withOptimisticTransaction(repeatable: true) { snapshot, writes in
             let stock: Int = try await snapshot.value("SELECT stock FROM item WHERE id = \(item)")
             guard stock > 0 else { throw SoldOut() }
             writes.add("UPDATE item SET stock = \(stock - 1) WHERE id = \(item)")

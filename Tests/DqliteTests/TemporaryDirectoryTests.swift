@@ -26,7 +26,7 @@ struct TemporaryDirectoryTests {
         setenv("TMPDIR", directory + "/missing", 1)
         defer { setenv("TMPDIR", directory, 1) }
         let error: DqliteError? = await #expect(throws: DqliteError.self) {
-            try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+            try await client.withTransaction(repeatable: true) { transaction in
                 for try await _ in try await transaction.query(Self.twelveMegabytes) {
                     try await transaction.execute("INSERT INTO t VALUES (1)")
                 }

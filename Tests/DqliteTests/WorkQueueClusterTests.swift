@@ -79,8 +79,8 @@ struct WorkQueueClusterTests {
 
     @Test func readOnlyTransactionsCombine() async throws {
         @Sendable func report(_ source: some DqliteQueryable) async throws -> Int {
-            try await source.withReadOnlyTransaction { outer in
-                try await outer.withReadOnlyTransaction { try await $0.value("SELECT count(*) FROM outbox") }
+            try await source.read { outer in
+                try await outer.read { try await $0.value("SELECT count(*) FROM outbox") }
             }
         }
         try await DqliteTestCluster.withDatabases(nodes: 1, migrations: Outbox.migrations) {
@@ -89,7 +89,7 @@ struct WorkQueueClusterTests {
             let database = try cluster.database(1)
             var counts = database.observe { try await report($0) }.makeAsyncIterator()
             #expect(try await counts.next() == 0)
-            try await database.withReadOnlyTransaction { transaction in
+            try await database.read { transaction in
                 #expect(try await report(transaction) == 0)
                 try await database.post(["progress"])
                 #expect(try await report(database) == 1)
@@ -103,7 +103,7 @@ struct WorkQueueClusterTests {
                 { _ = try await $0.connection.query("SELECT * FROM outbox") },
             ]
             for misuse in misuses {
-                let observation = database.observe { try await $0.withReadOnlyTransaction { try await misuse($0) } }
+                let observation = database.observe { try await $0.read { try await misuse($0) } }
                 await #expect(throws: DqliteError.self) { for try await _ in observation { break } }
             }
             #expect(try await report(database) == 1)

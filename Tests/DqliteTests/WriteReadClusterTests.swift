@@ -15,7 +15,7 @@ struct WriteReadClusterTests {
     @Test func writeSurvivesTheDeathOfTheLeaderInItsClosure() async throws {
         try await DqliteTestCluster.with(migrations: Copies.migrations) { cluster, database in
             var runs = 0
-            let count = try await database.write(timeout: .seconds(60)) { transaction in
+            let count = try await database.write(repeatable: true, timeout: .seconds(60)) { transaction in
                 runs += 1
                 try await transaction.addEvent()
                 if runs == 1 { try await cluster.kill(cluster.leader()) }
@@ -82,7 +82,8 @@ struct WriteReadClusterTests {
                     try await client.addEvent()
                     try await cluster.waitUntilEqual()
                     var runs = 0
-                    let count = try await (isLocal ? client.reading(.local) : client).read(timeout: .seconds(60)) {
+                    let source = isLocal ? client.reading(.local) : client
+                    let count = try await source.read(repeatable: true, timeout: .seconds(60)) {
                         runs += 1
                         _ = try await $0.eventCount()
                         if runs == 1 { cluster.kill(victim) }
@@ -111,7 +112,9 @@ struct WriteReadClusterTests {
                 #expect(try await copy.reading(Self.patient).read { try await $0.eventCount() } == 1)
                 #expect(try await client.reading(Self.patient).read { try await $0.eventCount() } == 1)
                 await #expect(throws: DqliteError.self) {
-                    try await copy.reading(Self.patient).withReadOnlyTransaction(options: .init(timeout: .seconds(1))) {
+                    try await copy.reading(Self.patient).withTransaction(
+                        .deferred, options: .init(timeout: .seconds(1))
+                    ) {
                         try await $0.eventCount()
                     }
                 }

@@ -78,7 +78,8 @@ struct GeneratedTypeTests {
     @Test func optimisticTransactionsUseTheSameForms() async throws {
         try await self.withDatabase { database in
             for expected in [nil, Self.time(5)] {
-                let ((seen, times), results) = try await database.withOptimisticTransaction { snapshot, writes in
+                let ((seen, times), results) = try await database.withOptimisticTransaction(repeatable: true) {
+                    snapshot, writes in
                     let seen = try await snapshot.sampleTime(id: Self.id) ?? nil
                     if seen == nil { writes.addSamples([(id: Self.id, seconds: Self.time(5))]) }
                     return (seen, writes.sampleTimes())

@@ -54,7 +54,9 @@ struct ManyRowsTests {
                     return try await database.execute(batch)[count]
                 },
                 {
-                    let (id, results) = try await database.withOptimisticTransaction { $1.addPartsForLastID(rows) }
+                    let (id, results) = try await database.withOptimisticTransaction(repeatable: true) {
+                        $1.addPartsForLastID(rows)
+                    }
                     return try results[id]
                 },
             ]

@@ -72,7 +72,9 @@ actor Shop {
             books.touch()
             try await transaction.write { try await books.read($0) }
             try await transaction.read { try await books.read($0) }
-            try await transaction.withOptimisticTransaction { snapshot, _ in try await books.read(snapshot) }
+            try await transaction.withOptimisticTransaction(repeatable: false) { snapshot, _ in
+                try await books.read(snapshot)
+            }
             try await transaction.withPreparedStatement("SELECT ?") { statement in
                 try await statement.execute(1)
                 books.touch()
@@ -85,9 +87,11 @@ actor Shop {
         books.touch()
         try await source.withTransaction { try await books.read($0) }
         books.touch()
-        try await source.withReadOnlyTransaction { try await books.read($0) }
+        try await source.read(repeatable: true) { try await books.read($0) }
         books.touch()
-        try await source.withOptimisticTransaction { snapshot, writes in
+        try await source.withOptimisticTransaction(repeatable: false) { snapshot, _ in try await books.read(snapshot) }
+        books.touch()
+        try await source.withOptimisticTransaction(repeatable: true) { snapshot, writes in
             try await books.read(snapshot)
             writes.sellItem(id: 1)
         }

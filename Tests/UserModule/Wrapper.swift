@@ -17,9 +17,10 @@ nonisolated struct Wrapper: DqliteQueryable {
     }
 
     nonisolated(nonsending) func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String,
         line: Int, _ body: nonisolated(nonsending) (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.base.withTransaction(mode, retry: retry, options: options, file: file, line: line, body)
+        try await self.base.withTransaction(
+            mode, repeatable: repeatable, options: options, file: file, line: line, body)
     }
 }

@@ -50,7 +50,7 @@ extension DqliteTransaction {
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
-        guard self.connection.opened.has(.atomicBatch), !batch.needsSplit else {
+        guard self.connection.opened.has(.atomicBatch), !batch.needsSplit, self.state.snapshot == nil else {
             return try await self.imitate(batch, options, file, line)
         }
         return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)

@@ -82,6 +82,11 @@ extension DqliteTransaction {
         _ query: DqliteQuery, beginningWith word: String, _ options: DqliteCallOptions,
         addingTo rows: inout [DqliteRow], _ result: inout DqliteExecuteResult
     ) async throws(DqliteError) {
+        // A held snapshot changes nothing, and has no counts.
+        guard self.state.snapshot == nil else {
+            rows += try await self.query(query, options: options).collect()
+            return
+        }
         let before = try await self.value("SELECT total_changes()", as: Int64.self, options: options)
         // C dqlite cannot run every write as a query.
         if Self.changingWords.contains(word), !SQLText.contains("RETURNING", in: query.sql) {

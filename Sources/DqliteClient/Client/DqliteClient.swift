@@ -155,7 +155,8 @@ public final class DqliteClient: DqliteQueryable {
 
     // MARK: Statements
 
-    /// Runs a statement and streams its rows. The client does not retry the statement once its first rows have arrived.
+    /// Runs a statement and streams its rows. Once its first rows have arrived, only
+    /// ``DqliteRowSequence/collect()`` and the calls for a single row retry it.
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
@@ -169,8 +170,19 @@ public final class DqliteClient: DqliteQueryable {
             }
             var options = options
             options.readConsistency = consistency
-            if self.mayReadOnAnyNode(consistency) { return try await self.queryAnyNode(query, options, file, line) }
-            return try await self.queryLeader(query, options, file, line)
+            let deadline: NIODeadline? = options.timeout.map { self.now + TimeAmount(clamping: $0) }
+            let rows: DqliteRowSequence
+            if self.mayReadOnAnyNode(consistency) {
+                rows = try await self.queryAnyNode(query, options, file, line)
+            } else {
+                rows = try await self.queryLeader(query, options, file, line)
+            }
+            rows.allowRestart {
+                guard query.onlyReads else { return nil }
+                return QueryRestart(
+                    client: self, query: query, options: options, deadline: deadline, file: file, line: line)
+            }
+            return rows
         }
     }
 

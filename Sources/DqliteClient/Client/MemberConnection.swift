@@ -88,6 +88,8 @@ final class MemberConnection: Sendable {
     private let first: DqliteConnection
     private let state = Mutex(State())
     private let limits: CallLimits
+    /// The end of ``rollsBackReads``.
+    private let endOfRollbacks = Mutex(NIODeadline.distantPast)
 
     /// - Parameter link: A connection to the member. It is closed if this initializer throws.
     init(
@@ -115,6 +117,12 @@ final class MemberConnection: Sendable {
     var hasExactlyOnceSocket: Bool { self.first.opened.exactlyOnceSession != 0 && !self.first.link.isLocal }
 
     var servesLocalReads: Bool { self.first.opened.has(.localReads) }
+
+    /// Whether the member has rolled back a `read` in the last minute, as it does while its disk is full (rule 72).
+    var rollsBackReads: Bool {
+        get { self.first.link.now < self.endOfRollbacks.withLock { $0 } }
+        set { self.endOfRollbacks.withLock { $0 = newValue ? self.first.link.now + .minutes(1) : .distantPast } }
+    }
 
     var isOpen: Bool { self.first.isOpen }
 

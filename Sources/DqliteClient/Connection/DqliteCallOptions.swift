@@ -75,7 +75,7 @@ public struct DqliteCallOptions: Hashable, Sendable {
     ///
     /// Its closure can then read rows that are never committed, so it must not act on them outside of the transaction.
     /// Its result, or its error, reaches the caller only after everything that it has read is durable. Otherwise, the
-    /// transaction fails as not committed, so use this with ``DqliteTransactionRetry/ifNotCommitted``.
+    /// transaction fails as not committed.
     public var sharesCommits = false
     /// Whether the SQL reaches the node as it is written, or `nil` for the connection's setting. See
     /// ``DqliteConnectionConfiguration/sendsSQLUnchanged``.
@@ -139,8 +139,6 @@ struct CallContext: Hashable, Sendable {
 /// The rights of a transaction's closure, and where it runs.
 enum TransactionKind: Hashable, Sendable {
     case write
-    /// It only reads, and runs on the leader.
-    case readOnly
     /// It only reads, and runs where a query would.
     case read
 }

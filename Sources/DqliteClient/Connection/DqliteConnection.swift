@@ -297,6 +297,9 @@ public final class DqliteConnection: DqliteQueryable {
         if let parts = RowParts(query) {
             return try await self.receiverOfParts(in: transaction, file, line).execute(parts, options, file, line)
         }
+        if let transaction, transaction.state.snapshot != nil {
+            return try await self.executeOnSnapshot(query, options, in: transaction, file, line)
+        }
         let response = try await self.run(.execute, query, in: transaction, options, file, line) {
             requester async throws(DqliteError) in try await self.send(query, with: requester, options: options)
         }

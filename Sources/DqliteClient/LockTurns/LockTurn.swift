@@ -22,7 +22,7 @@ final class LockTurn: @unchecked Sendable {
     private var copy: (any PrivateCopy)?
     private var timer: Scheduled<Void>?
     private var isOver = false
-    /// One for each statement on the copy. Without a turn, the first one of a transaction travels with its BEGIN.
+    /// One for each statement on the copy. Without a turn, the first one of a repeatable closure travels with BEGIN.
     private var savedTrips = 0
     private var cost: TimeAmount
     /// Since when the turn has waited for the copy, or `nil` if it does not.
@@ -30,6 +30,7 @@ final class LockTurn: @unchecked Sendable {
 
     /// Begins the turn that the leader has granted to a transaction.
     static func begin(_ response: TurnResponse, of first: TurnTransaction, _ state: inout LockTurns.State) {
+        if !first.turns.replica.hasTimeZone(of: response) { state.differingLeader = first.link }
         let turn = LockTurn(response, of: first, &state)
         turn.timer = turn.eventLoop.scheduleTask(in: Self.timeLimit) { turn.turns.change { turn.end(&$0) } }
         state.afterwards { turn.openCopy(of: first.database) }
@@ -90,9 +91,9 @@ final class LockTurn: @unchecked Sendable {
     }
 
     private func beginNext(_ state: inout LockTurns.State) {
-        guard case let next?? = self.waiting.first, next.canBegin else { return self.end(&state) }
+        guard case let next?? = self.waiting.first, next.canBegin(state) else { return self.end(&state) }
         self.current = self.waiting.removeFirst()
-        self.savedTrips -= 1
+        if next.isRepeatable { self.savedTrips -= 1 }
         next.begin(in: self, &state)
     }
 

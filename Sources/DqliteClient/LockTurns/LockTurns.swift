@@ -20,11 +20,17 @@ package final class LockTurns: Sendable {
         var balance = TurnBalance()
         var counts = Counts()
         var ignoresBalance = false
+        /// The connection to a leader that can have other results than the copy. Only repeatable closures take turns
+        /// with it, because a difference would fail any other call.
+        weak var differingLeader: ConnectionLink?
         /// The work that has to be done without the lock, in order.
         fileprivate var effects: [@Sendable () -> Void] = []
 
         /// Returns whether one more transaction should wait for a turn.
-        mutating func admitsToTurn(now: NIODeadline) -> Bool { self.ignoresBalance || self.balance.admits(now: now) }
+        mutating func admitsToTurn(on link: ConnectionLink, repeatable: Bool) -> Bool {
+            guard repeatable || self.differingLeader !== link else { return false }
+            return self.ignoresBalance || self.balance.admits(now: link.now)
+        }
 
         mutating func afterwards(_ effect: @escaping @Sendable () -> Void) { self.effects.append(effect) }
     }
@@ -39,10 +45,10 @@ package final class LockTurns: Sendable {
     /// Makes the client take turns even if they do not pay, for tests.
     package func ignoreBalance() { self.state.withLock { $0.ignoresBalance = true } }
 
-    /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not pay.
+    /// Lets the transaction of a new session run in a turn, unless the leader has none, or they do not suit it.
     ///
     /// - Parameter attempts: Only one attempt of a call uses a copy, because the copy may be the cause of its failure.
-    func adopt(_ session: DqliteConnection, _ attempts: inout Attempts) {
+    func adopt(_ session: DqliteConnection, repeatable: Bool, _ attempts: inout Attempts) {
         let now: NIODeadline = session.link.now
         let isSecondRun: Bool = self.state.withLock { state in
             guard attempts.turn?.hasUsedCopy == true else { return false }
@@ -50,10 +56,10 @@ package final class LockTurns: Sendable {
             return true
         }
         guard !isSecondRun, session.opened.has(.turns), attempts.deadline - now >= TurnTransaction.shortestTimeout * 2,
-            self.state.withLock({ $0.admitsToTurn(now: now) })
+            self.state.withLock({ $0.admitsToTurn(on: session.link, repeatable: repeatable) })
         else { return }
         self.replica.expectTurn(on: session.link.eventLoop)
-        let transaction = TurnTransaction(on: session, in: self)
+        let transaction = TurnTransaction(on: session, in: self, repeatable: repeatable)
         session.turn.withLock { $0 = transaction }
         attempts.turn = transaction
     }

@@ -6,6 +6,9 @@ package protocol OwnReplica: Sendable {
     /// Prepares the node for a turn that the client is about to request.
     func expectTurn(on eventLoop: any EventLoop)
 
+    /// Returns `true` if the leader that has granted a turn is known to have the time zone of this node.
+    func hasTimeZone(of turn: TurnResponse) -> Bool
+
     /// Begins to open a private copy of a database, and returns it, so that the caller can close it at any time.
     ///
     /// - Parameter completion: Gets the copy when it has the data of the turn, or `nil` if it never will.

@@ -41,8 +41,8 @@ struct TurnBalance {
         self.roundTrip = self.roundTrip.map { .nanoseconds(($0 * 7 + roundTrip).nanoseconds / 8) } ?? roundTrip
     }
 
-    /// Records that a closure of a turn has to run again. If its replica differs from the leader, for example in its
-    /// time zone, the next ones would too.
+    /// Records that a repeatable closure of a turn has to run again. If its replica differs from the leader, for
+    /// example in its time zone, the next ones would too.
     mutating func noteSecondRun(now: NIODeadline) {
         self.pause(until: max(self.pauseEnd, now + Self.pauses.lowerBound))
     }

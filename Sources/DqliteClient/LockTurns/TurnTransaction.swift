@@ -27,7 +27,7 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     /// The time that BEGIN must have left when the closure begins on the copy. If BEGIN failed after that, the
-    /// closures that have seen its changes would run again.
+    /// closures that have seen its changes would lose their transactions.
     static let shortestTimeout: TimeAmount = .milliseconds(500)
     /// The limits of a ReplayRequest.
     private static let maximumStatements = 1000
@@ -36,12 +36,15 @@ final class TurnTransaction: @unchecked Sendable {
     let turns: LockTurns
     let link: ConnectionLink
     let database: String
+    let isRepeatable: Bool
     private let requester: Requester
     private let ticket: UInt64 = TransactionState.makeID()
     private var phase: Phase = .new
     /// The reply to BEGIN, until it has its response.
     private var beginning: Reply?
     private var hasLock = false
+    /// Whether it has begun its turn, so that its results depend on no other transaction.
+    private var isFirst = false
     /// The requests without a response that the leader does not have. The first one may be running on the copy.
     private var calls: CircularBuffer<Call> = CircularBuffer()
     private var isRunning = false
@@ -52,8 +55,9 @@ final class TurnTransaction: @unchecked Sendable {
     /// Whether the closure has seen any result of the copy.
     private(set) var hasUsedCopy = false
 
-    init(on session: DqliteConnection, in turns: LockTurns) {
+    init(on session: DqliteConnection, in turns: LockTurns, repeatable: Bool) {
         self.turns = turns
+        self.isRepeatable = repeatable
         self.link = session.link
         self.database = session.database
         var requester: Requester = session.requester(inTransaction: true)
@@ -116,6 +120,7 @@ final class TurnTransaction: @unchecked Sendable {
         if case .onLeader = self.phase { self.respondToBegin(&state) }
         // A leader that loses its uncommitted writes forgets its turns, so it may grant one to a member of another.
         if response.index != 0, state.waiting.removeValue(forKey: self.ticket) != nil {
+            self.isFirst = true
             return LockTurn.begin(response, of: self, &state)
         }
         // The turn to which the leader has assigned it has not reached it.
@@ -129,8 +134,9 @@ final class TurnTransaction: @unchecked Sendable {
 
     // MARK: On the copy
 
-    var canBegin: Bool {
+    func canBegin(_ state: LockTurns.State) -> Bool {
         guard case .waiting(let deadline) = self.phase else { return false }
+        guard self.isRepeatable || state.differingLeader !== self.link else { return false }
         return self.hasLock || deadline - self.link.now >= Self.shortestTimeout
     }
 
@@ -143,7 +149,7 @@ final class TurnTransaction: @unchecked Sendable {
     /// Lets a transaction that its turn has not reached wait for the next one.
     func leaveTurn(_ state: inout LockTurns.State) {
         guard case .waiting = self.phase else { return }
-        guard state.admitsToTurn(now: self.link.now) else { return self.move(&state) }
+        guard state.admitsToTurn(on: self.link, repeatable: self.isRepeatable) else { return self.move(&state) }
         state.waiting[self.ticket] = self
     }
 
@@ -208,6 +214,15 @@ final class TurnTransaction: @unchecked Sendable {
     }
 
     // MARK: On the leader
+
+    /// Call this if the leader has rolled the transaction back.
+    func noteRollback() {
+        self.turns.change { state in
+            // Nothing precedes the first transaction of a turn. If the leader has not confirmed its results, the two
+            // nodes themselves may differ, and would then do so again.
+            if self.isFirst, self.isUnconfirmed { state.differingLeader = self.link }
+        }
+    }
 
     private func endTurn(_ state: inout LockTurns.State) {
         if case .onCopy(let turn) = self.phase { turn.end(&state) } else { self.move(&state) }

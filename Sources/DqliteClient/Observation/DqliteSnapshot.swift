@@ -17,6 +17,8 @@ public final class DqliteSnapshot: DqliteQueryable {
         var interruption: DqliteError?
         /// All queries, in the form in which a node can check them, or `nil` if one has failed or has no digest.
         var reads: [CheckedRead]? = []
+        /// The error of the first query that has failed.
+        var failure: DqliteError?
         /// Whether an optimistic transaction has collected a write, which further queries would miss.
         var precedesWrite = false
     }
@@ -101,7 +103,10 @@ public final class DqliteSnapshot: DqliteQueryable {
             if error.reaction(of: .readOnMember) != .fail || error.code == .clientIsShutDown || self.interrupts(error) {
                 self.summary.withLock { $0?.interruption = error }
             }
-            self.summary.withLock { $0?.reads = nil }
+            self.summary.withLock { summary in
+                summary?.reads = nil
+                if summary?.failure == nil { summary?.failure = error }
+            }
             hasher.combine(error.message)
             throw error.with(outcome: .notCommitted)
         }
@@ -118,7 +123,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         if query.onlyReads { return try await rows(transaction) }
         // Only the node knows whether another statement writes.
         do {
-            return try await transaction.withReadOnlyTransaction(file: file, line: line) { try await rows($0) }
+            return try await transaction.read(file: file, line: line) { try await rows($0) }
         } catch {
             throw error as? DqliteError
                 ?? DqliteError(.transactionEnded, underlyingError: error, file: file, line: line)
@@ -136,7 +141,7 @@ public final class DqliteSnapshot: DqliteQueryable {
 
     /// Fails, because a snapshot can only read. Use `read`, whose queries read this snapshot.
     public func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String,
         line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         guard options.context.kind != .write else {

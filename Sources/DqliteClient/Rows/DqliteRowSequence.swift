@@ -67,14 +67,30 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         if case .stream(let source) = self.source { source.onEnd(body) } else { body(nil) }
     }
 
+    /// Lets the calls that return all rows at once start again. Call this before the program has the rows.
+    func allowRestart(_ restart: () -> QueryRestart?) {
+        if case .stream(let source) = self.source { source.allowRestart(restart) }
+    }
+
     /// Receives all rows, and their digest if the request has asked for one and the node knows digests.
     func collectWithDigest() async throws(DqliteError) -> (rows: [DqliteRow], digest: [UInt8]?) {
         var (iterator, rows) = (self.makeAsyncIterator(), [DqliteRow]())
         while true {
             while let row = try iterator.nextHere() { rows.append(row) }
-            guard let row = try await iterator.nextReceived() else { return (rows, iterator.stream?.digest) }
-            rows.append(row)
+            switch try await iterator.nextToCollect() {
+            case .row(let row): rows.append(row)
+            case .restart: rows.removeAll()
+            case .end: return (rows, iterator.stream?.digest)
+            }
         }
+    }
+
+    /// The next event for a call that returns all rows at once.
+    enum Step {
+        case row(DqliteRow)
+        /// The query has started again, so the rows so far are void.
+        case restart
+        case end
     }
 
     /// Iterates over the rows.
@@ -116,6 +132,38 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
         @usableFromInline
         func nextReceived() async throws(DqliteError) -> DqliteRow? { try await self.stream?.next() }
 
+        /// Waits for the next row of a call that has shown no row to the program.
+        @inline(never)
+        mutating func nextToCollect() async throws(DqliteError) -> Step {
+            guard let stream = self.stream, let restart = stream.restart else {
+                guard let row = try await self.nextReceived() else { return .end }
+                return .row(row)
+            }
+            // The metrics must not count an error that the program never sees.
+            let onEnd = stream.onEnd.take()
+            var failure: DqliteError
+            do throws(DqliteError) {
+                guard let row = try await stream.next() else {
+                    onEnd?(nil)
+                    return .end
+                }
+                stream.onEnd = onEnd
+                return .row(row)
+            } catch {
+                failure = error
+            }
+            do throws(DqliteError) {
+                let rows: DqliteRowSequence = try await restart.rows(after: failure)
+                if let onEnd { rows.onEnd(onEnd) }
+                self = rows.makeAsyncIterator()
+                return .restart
+            } catch {
+                failure = error
+            }
+            onEnd?(failure)
+            throw failure
+        }
+
         /// The outcome to report if an error occurs after the first rows have arrived.
         var outcome: DqliteError.Outcome {
             if let write { return write.transaction == nil ? .committed : .unknown }
@@ -154,6 +202,9 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     }
 
     /// Returns all rows as an array.
+    ///
+    /// If the node fails meanwhile, a client runs the query again, provided that it only reads and belongs to no
+    /// transaction. A loop over the rows fails instead, with an error for which ``DqliteError/canBeRetried`` is `true`.
     public func collect() async throws(DqliteError) -> [DqliteRow] {
         if case .collected(let rows, _) = self.source { return rows }
         return try await self.collectWithDigest().rows
@@ -249,15 +300,18 @@ public struct DqliteDecodedRowSequence<Element>: AsyncSequence, Sendable {
         AsyncIterator(rows: self.rows.makeAsyncIterator(), decode: self.decode)
     }
 
-    /// Returns all values as an array.
+    /// Returns all values as an array. Like ``DqliteRowSequence/collect()``, this survives a failover.
     @inline(never)
     public func collect() async throws(DqliteError) -> [Element] {
         var rows: DqliteRowSequence.AsyncIterator = self.rows.makeAsyncIterator()
         var values: [Element] = []
         while true {
             while let row = try rows.nextHere() { values.append(try rows.decoded(row, self.decode)) }
-            guard let row = try await rows.nextReceived() else { return values }
-            values.append(try rows.decoded(row, self.decode))
+            switch try await rows.nextToCollect() {
+            case .row(let row): values.append(try rows.decoded(row, self.decode))
+            case .restart: values.removeAll()
+            case .end: return values
+            }
         }
     }
 }

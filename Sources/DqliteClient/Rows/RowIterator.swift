@@ -13,6 +13,13 @@ final class RowSource: Sendable {
 
     func onEnd(_ body: @escaping @Sendable ((any Error)?) -> Void) { self.iterator.withLock { $0?.onEnd = body } }
 
+    /// Calls `restart` only if the result can still fail.
+    func allowRestart(_ restart: () -> QueryRestart?) {
+        guard self.iterator.withLock({ $0?.hasAllRows }) == false else { return }
+        let restart: QueryRestart? = restart()
+        self.iterator.withLock { $0?.restart = restart }
+    }
+
     /// Returns the iterator, or `nil` if it was taken before.
     func makeIterator() -> sending RowIterator? {
         let iterator = self.iterator.withLock { iterator -> sending RowIterator? in
@@ -53,6 +60,8 @@ final class RowIterator {
     private var isAtEnd = false
     /// The statement that returned the rows.
     var origin: RowOrigin?
+    /// The call that has returned the rows, if it can start again.
+    var restart: QueryRestart?
     var wantsDigest = false
     /// The job that has sent the statement, if that may write.
     var job: RunningJob?
@@ -74,6 +83,9 @@ final class RowIterator {
     }
 
     var columns: DqliteColumns? { self.reader.columns }
+
+    /// Whether the whole result has arrived.
+    var hasAllRows: Bool { self.stream.hasSucceeded }
 
     /// The node's report on a statement without columns. Use this directly after ``begin()``.
     var end: StatementEnd? {
@@ -156,7 +168,10 @@ final class RowIterator {
             self.origin?.lease = nil
             // A cancellation after the first part only drops rows.
             let own: DqliteError? = error.code == .cancelled ? nil : origin.transaction?.failed(error, origin.query)
-            throw self.within((own ?? error).at(file: origin.file, line: origin.line, sql: origin.sql))
+            var failure: DqliteError = own ?? error
+            // The request may write, so the connection does not know that a SELECT has committed nothing.
+            if self.columns != nil, origin.query.onlyReads { failure = failure.with(outcome: .notCommitted) }
+            throw self.within(failure.at(file: origin.file, line: origin.line, sql: origin.sql))
         }
         if self.parts.isEmpty {
             self.isAtEnd = true

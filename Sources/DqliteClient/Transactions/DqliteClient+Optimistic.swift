@@ -5,33 +5,53 @@ extension DqliteClient {
     /// The number of reads and writes that a node accepts in one request.
     private static let maximumStatements = 10_000
 
+    /// A run of the closure on a snapshot.
+    private enum Run<Value> {
+        /// How the closure has ended, with its reads and writes.
+        case checkable(Result<Value, any Error>, DqliteBatch)
+        /// The leader cannot check the reads, because of this error.
+        case failed(DqliteError)
+    }
+
     public func withOptimisticTransaction<Value>(
-        options: DqliteCallOptions, file: String, line: Int,
+        repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
     ) async throws -> (value: Value, results: DqliteBatchResults) {
         // This call does not count as a write. The batch that commits it does, or else the run with the write lock.
         try await self.call(.transaction, sql: nil, writes: false, options, file, line) {
             options async throws -> (value: Value, results: DqliteBatchResults) in
-            guard self.mayReadOnAnyNode(.local) else { return try await self.withLock(options, file, line, body) }
+            guard self.mayReadOnAnyNode(.local) else {
+                return try await self.withLock(repeatable: repeatable, options, file, line, body)
+            }
+            var run: Run<Value>?
             return try await self.nearFirst(.deferredSession, .local, options, file, line) {
-                (lease, freshness, _) async throws(DqliteError) in
-                try await self.run(body, on: lease.connection, freshness, options)
-            } then: { (run, _) async throws -> (value: Value, results: DqliteBatchResults) in
-                if let run, let results = try await self.commit(run.batch, options, file, line) {
-                    return (try run.end.get(), results)
+                (lease, freshness, deadline) async throws(DqliteError) -> Void? in
+                let held: ReadFreshness =
+                    repeatable ? freshness : try await lease.connection.openSnapshot(freshness, until: deadline)
+                try await self.run(body, on: lease.connection, held, options, &run)
+                return ()
+            } then: { (_, _) async throws -> (value: Value, results: DqliteBatchResults) in
+                switch run {
+                case .checkable(let end, let batch):
+                    if let results = try await self.commit(batch, options, file, line) {
+                        return (try end.get(), results)
+                    }
+                    guard repeatable else { throw DqliteError.conflict.at(file: file, line: line) }
+                case .failed(let error):
+                    guard repeatable else { throw error.with(outcome: .notCommitted) }
+                case nil: break
                 }
-                return try await self.withLock(options, file, line, body)
+                return try await self.withLock(repeatable: repeatable, options, file, line, body)
             }.get()
         }
     }
 
-    /// Runs the closure on a snapshot. Returns its end with its reads and writes, or `nil` if they allow no check.
-    /// Throws if the member has failed, even if the closure has caught that error.
+    /// Runs the closure on a snapshot. Throws if the member has failed, even if the closure has caught that error.
     private func run<Value>(
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value, on session: DqliteConnection,
-        _ freshness: ReadFreshness, _ options: DqliteCallOptions
-    ) async throws(DqliteError) -> (end: Result<Value, any Error>, batch: DqliteBatch)? {
-        var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local)
+        _ freshness: ReadFreshness, _ options: DqliteCallOptions, _ run: inout Run<Value>?
+    ) async throws(DqliteError) {
+        var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local(maximumLag: freshness.maximumLag))
         own.context.minimumIndex = freshness.minimumIndex
         own.context.wantsDigest = true
         own.sendsSQLUnchanged = options.sendsSQLUnchanged
@@ -45,27 +65,64 @@ extension DqliteClient {
         }
         state.finish()
         let summary = snapshot.end()
-        if let interruption = summary.interruption { throw interruption }
-        guard let reads = summary.reads else { return nil }
+        guard let reads = summary.reads else {
+            run = .failed(summary.interruption ?? summary.failure ?? .conflict)
+            if let interruption = summary.interruption { throw interruption }
+            return
+        }
         // If the closure has thrown, still check its reads, without any writes. It may have thrown only because it read
-        // outdated rows, and must then run again.
+        // outdated rows, which is a conflict.
         var batch = (try? end.get().1) ?? DqliteBatch()
         batch.reads = reads
-        return (end.map { $0.0 }, batch)
+        run = .checkable(end.map { $0.0 }, batch)
     }
 
-    /// Returns `nil` if the reads of the batch have changed, or cannot be checked.
+    /// Returns `nil` if the reads of the batch have changed.
     private func commit(
         _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteBatchResults? {
         let count = batch.elements.count + (batch.reads?.count ?? 0)
-        guard count <= Self.maximumStatements, !batch.needsSplit else { return nil }
         guard count > 0 else { return DqliteBatchResults(outputs: []) }
         do throws(DqliteError) {
+            guard count <= Self.maximumStatements, !batch.needsSplit else {
+                return try await self.commitInParts(batch, options, file, line)
+            }
             return try await self.execute(batch, options: options, file: file, line: line)
         } catch {
             guard error.server?.extendedResultCode == FailureCode.changedRead else { throw error }
             return nil
         }
+    }
+
+    /// Checks the reads and runs the writes of a batch that is too large for one request, with the write lock.
+    private func commitInParts(
+        _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
+    ) async throws(DqliteError) -> DqliteBatchResults {
+        var writes: DqliteBatch = batch
+        let reads: [CheckedRead] = writes.reads.take() ?? []
+        var outputs: [DqliteBatchOutput] = try await self.allOrNothing(options, file, line) { transaction in
+            for start in stride(from: 0, to: reads.count, by: Self.maximumStatements) {
+                var check = DqliteBatch()
+                check.reads = Array(reads[start...].prefix(Self.maximumStatements))
+                _ = try await transaction.execute(check, options: options, file: file, line: line)
+            }
+            guard !writes.elements.isEmpty else { return [] }
+            return try await transaction.execute(writes, options: options, file: file, line: line).outputs
+        }
+        for index in outputs.indices { outputs[index].outcome = .committed }
+        return DqliteBatchResults(outputs: outputs)
+    }
+}
+
+extension DqliteError {
+    /// The error of an optimistic transaction that cannot run again. SQLite has the same code for a deferred
+    /// transaction whose reads are outdated.
+    fileprivate static var conflict: DqliteError {
+        let message =
+            "database is locked: a read of the optimistic transaction has changed; run it again, or pass "
+            + "repeatable: true"
+        return DqliteError(
+            .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.busySnapshot, message: message)
+        )
     }
 }

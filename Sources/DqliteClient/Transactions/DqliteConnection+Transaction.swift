@@ -20,7 +20,7 @@ extension DqliteConnection {
     ///
     /// - Parameters:
     ///   - mode: How the transaction begins.
-    ///   - retry: Ignored, because a connection ends with its node.
+    ///   - repeatable: Ignored, because a connection ends with its node.
     ///   - options: Overrides for BEGIN and COMMIT. Each statement has at least their timeout.
     ///   - file: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
@@ -30,8 +30,8 @@ extension DqliteConnection {
     ///   `body` throws another error although its changes may be committed, that error is the
     ///   ``DqliteError/underlyingError`` of a ``DqliteError`` with the outcome `unknown`.
     public func withTransaction<Value>(
-        _ mode: DqliteTransaction.Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String,
-        line: Int, _ body: (DqliteTransaction) async throws -> Value
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
+        _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         try await self.link.telemetry.measure(.transaction, sql: nil, in: self.database, options, file, line) {
             options async throws -> Value in try await self.transact(mode, options, for: nil, file, line, body)
@@ -41,7 +41,7 @@ extension DqliteConnection {
     /// How a client begins a transaction in a session that exists only for it.
     struct Start {
         let deadline: NIODeadline
-        /// Whether the closure begins without waiting for BEGIN, because it can run again.
+        /// Whether the closure begins without waiting for BEGIN, because it is repeatable.
         let overlapsBegin: Bool
     }
 

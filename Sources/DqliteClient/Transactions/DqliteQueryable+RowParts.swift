@@ -38,7 +38,7 @@ extension DqliteQueryable {
     ) async throws(DqliteError) -> Value {
         do {
             return try await self.withTransaction(
-                .immediate, retry: .ifNotCommitted, options: options, file: file, line: line, body)
+                .immediate, repeatable: true, options: options, file: file, line: line, body)
         } catch {
             throw error as? DqliteError
                 ?? DqliteError(.transactionEnded, outcome: .unknown, underlyingError: error, file: file, line: line)

@@ -8,13 +8,15 @@ extension DqliteQueryable {
     ///     try await transaction.execute("UPDATE account SET balance = balance + \(amount) WHERE id = \(to)")
     /// }
     /// ```
-    /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
-    /// The closure runs again if the transaction was certainly not committed, for example because the leader has
-    /// failed. Concurrent transactions share their commits, so a run that is repeated may have read rows that never
-    /// became durable.
+    /// This function calls `body` at most once, as soon as the transaction has begun. If the transaction is then lost,
+    /// for example because the leader crashes, the call stores nothing, and throws an error for which
+    /// ``DqliteError/canBeRetried`` is `true`. It does so even if `body` has caught that error or thrown another one. A
+    /// planned restart waits up to 3 seconds for the transaction.
     ///
-    /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint. There, and
-    /// on a ``DqliteConnection``, `body` runs only once.
+    /// Concurrent transactions share their commits, so `body` can read rows that a crash then discards. Its result or
+    /// its error reaches you only after everything that it has read is durable.
+    ///
+    /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint.
     ///
     /// A `DqliteDatabase` on a follower runs `body` on its own replica, which saves a round trip for each statement.
     /// The closure continues on the leader, without starting over, if it uses `random()` or a custom function,
@@ -24,10 +26,13 @@ extension DqliteQueryable {
     /// the closures have only one statement, or a commit takes longer than their round trips.
     ///
     /// The timeout is not a deadline for `body`. With a timeout of one second, the call waits only a second for the
-    /// lock, but still commits a closure that takes 4 seconds. If no time is left to run `body` again, the call throws
-    /// the last failure. To enforce a deadline, cancel the task.
+    /// lock, but still commits a closure that takes 4 seconds. To enforce a deadline, cancel the task.
     ///
     /// - Parameters:
+    ///   - repeatable: Your promise that `body` can start over. If the transaction is lost, the client then calls it
+    ///     again until the timeout, instead of failing. Such a closure must have no side effects: it must not consume a
+    ///     stream or an iterator, call other services, or change variables outside it. A nested call and a
+    ///     ``DqliteConnection`` ignore this argument, so the promise covers all closures within `body`.
     ///   - timeout: The time limit for beginning, for committing, and for all repetitions together. `nil` means the
     ///     configuration's `callTimeout`. Each statement may take `timeout` or `callTimeout`, whichever is longer.
     ///   - file: The caller's file, for error messages.
@@ -37,13 +42,13 @@ extension DqliteQueryable {
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @_disfavoredOverload @discardableResult
     public func write<Value>(
-        timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
+        repeatable: Bool = false, timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var options = DqliteCallOptions.sharingCommits
         options.timeout = timeout
         return try await self.withTransaction(
-            .immediate, retry: .ifNotCommitted, options: options, file: file, line: line, body)
+            .immediate, repeatable: repeatable, options: options, file: file, line: line, body)
     }
 
     /// Runs `body` in a transaction that only reads, so that all its queries see the database at the same moment.
@@ -51,13 +56,16 @@ extension DqliteQueryable {
     /// ```swift
     /// let (books, sales) = try await database.read { try await ($0.countBooks(), $0.countSales()) }
     /// ```
-    /// **The closure can run again, so keep it free of side effects.** Return what you need, and act on it afterward.
-    /// The transaction blocks no writer.
+    /// The transaction blocks no writer. Like ``write(repeatable:timeout:file:line:_:)``, this function calls `body` at
+    /// most once, and throws a temporary error if the transaction is lost. A statement that would write fails with
+    /// SQLITE_READONLY, but `body` may use the database itself, for example to record its progress.
     ///
-    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. If it does
-    /// something there that needs a session, such as `execute` or a batch, it runs again on the leader.
+    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. There, a
+    /// statement that needs a session, such as SAVEPOINT or `changes()`, fails with SQLITE_READONLY too, unless the
+    /// closure is repeatable, and can start over on the leader. In a live query, it reads the query's snapshot.
     ///
     /// - Parameters:
+    ///   - repeatable: Whether the client may call `body` again, as in ``write(repeatable:timeout:file:line:_:)``.
     ///   - timeout: The time limit for beginning, and for all repetitions together. `nil` means the configuration's
     ///     `callTimeout`. Each statement may take `timeout` or `callTimeout`, whichever is longer.
     ///   - file: The caller's file, for error messages.
@@ -66,12 +74,13 @@ extension DqliteQueryable {
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     @_disfavoredOverload @discardableResult
     public func read<Value>(
-        timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
+        repeatable: Bool = false, timeout: Duration? = nil, file: String = #fileID, line: Int = #line,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var options = DqliteCallOptions(timeout: timeout)
         options.context.kind = .read
-        return try await self.withReadOnlyTransaction(
-            retry: .ifNotCommitted, options: options, file: file, line: line, body)
+        return try await self.withTransaction(
+            .deferred, repeatable: repeatable, options: options, file: file, line: line
+        ) { try await $0.withoutWrites(file, line, body) }
     }
 }

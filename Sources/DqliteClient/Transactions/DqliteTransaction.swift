@@ -17,8 +17,8 @@
 ///
 /// ### Failures that end a transaction
 ///
-/// After these failures, the transaction commits nothing and does not run again. If you catch the error and continue,
-/// it fails with ``DqliteError/Code-swift.struct/transactionEnded``:
+/// After these failures, the transaction commits nothing, and does not run again even if it is repeatable. If you catch
+/// the error and continue, it fails with ``DqliteError/Code-swift.struct/transactionEnded``:
 ///
 /// - A write statement is interrupted, which makes SQLite roll back everything. This happens if the statement times
 ///   out, or is still running a second after its task was canceled. With the dqlite encoding, it happens as soon as any
@@ -76,19 +76,19 @@ public struct DqliteTransaction: DqliteQueryable {
     ///
     /// - Parameters:
     ///   - mode: Ignored, because the transaction has already begun.
-    ///   - retry: Ignored, because only the whole transaction can run again.
+    ///   - repeatable: Ignored, because only the outermost call decides whether its closure runs again.
     ///   - options: Each statement of `body` has at least the timeout of these options.
     ///   - file: The caller's file, for error messages.
     ///   - line: The caller's line, for error messages.
     ///   - body: The statements of the nested transaction.
     /// - Throws: The error that `body` throws, or ``DqliteError``.
     public func withTransaction<Value>(
-        _ mode: Mode, retry: DqliteTransactionRetry, options: DqliteCallOptions, file: String, line: Int,
+        _ mode: Mode, repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         if let snapshot {
             return try await snapshot.withTransaction(
-                mode, retry: retry, options: options, file: file, line: line, body)
+                mode, repeatable: repeatable, options: options, file: file, line: line, body)
         }
         return try await self.nest(options, file, line, body)
     }

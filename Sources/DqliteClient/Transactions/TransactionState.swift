@@ -35,7 +35,7 @@ final class TransactionState: Sendable {
     let timeout: Duration?
     /// How current the data must be if the session holds a snapshot instead of a transaction of SQLite.
     let snapshot: ReadFreshness?
-    /// Whether BEGIN has failed while the closure was already running.
+    /// Whether BEGIN has failed while a repeatable closure was already running, or a `read` before its closure.
     let hasFailedToBegin = Atomic(false)
     /// The number of closures that need `query_only`. Those of different tasks can end in any order.
     let readOnlyClosures: Atomic<Int> = Atomic(0)
@@ -123,8 +123,8 @@ final class TransactionState: Sendable {
         let isStopped: Bool = (error.code == .cancelled || error.code == .deadlineExceeded) && !query.onlyReads
         self.state.withLock { state in
             if isStopped, error.server != nil || error.outcome != .notCommitted { state.stoppedWrite = error }
-            // Record an error after which the closure could run again as the loss of the transaction. SQLITE_BUSY is no
-            // loss, because a deferred transaction stays open if it finds the database locked.
+            // Record a temporary error as the loss of the transaction. SQLITE_BUSY is no loss, because a deferred
+            // transaction stays open if it finds the database locked.
             if explained.reaction(of: .transaction) != .fail, !error.isBusy { state.loss = state.loss ?? explained }
         }
         return explained

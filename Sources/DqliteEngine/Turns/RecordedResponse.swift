@@ -10,7 +10,7 @@ package enum RecordedResponse: Sendable {
     case rows([UInt8])
     case violation(EngineError)
 
-    /// Covers all that the client gets. If nodes computed this differently, their closures would run twice.
+    /// Covers all that the client gets. If nodes computed this differently, the leader would refute each turn.
     package var digest: [UInt8] {
         let (kind, bytes): (UInt8, [UInt8]) =
             switch self {

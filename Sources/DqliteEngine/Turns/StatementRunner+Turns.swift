@@ -48,6 +48,7 @@ extension StatementRunner {
 
     /// Returns the response to a BeginTurnRequest that has succeeded, and reorders the queue for the write lock.
     func beginTurn() -> TurnResponse {
+        let timeZone: UInt64 = TimeZoneDigest.own
         let now: Instant = self.database.parts.clock.now
         return self.database.state.withLock { state in
             guard let (tickets, wait) = state.queue.beginTurn(of: self.number, on: self.client, now: now) else {
@@ -56,7 +57,7 @@ extension StatementRunner {
             return TurnResponse(
                 index: max(1, state.appliedIndex.rawValue), tickets: tickets,
                 timeMilliseconds: UInt64(clamping: rp_system_time()), waitMicroseconds: UInt64(wait / .microseconds(1)),
-                sqliteVersion: UInt64(sqlite3_libversion_number()))
+                sqliteVersion: UInt64(sqlite3_libversion_number()), timeZoneDigest: timeZone)
         }
     }
 }
@@ -64,4 +65,6 @@ extension StatementRunner {
 extension TurnResponse {
     /// Whether the leader runs the same version of SQLite as this process.
     package var hasOwnSQLite: Bool { self.sqliteVersion == UInt64(sqlite3_libversion_number()) }
+    /// Whether the leader is known to have the same time zone as this process.
+    package var hasOwnTimeZone: Bool { self.timeZoneDigest == TimeZoneDigest.own }
 }

@@ -42,7 +42,7 @@ extension WriterQueue {
                 others.append(waiter)
                 continue
             }
-            // Its closure runs before it gets the lock, and would have to run again if the wait failed.
+            // Its closure runs before it gets the lock, and would lose its transaction if the wait failed.
             waiter.deadlineBeforeTurn = waiter.deadlineBeforeTurn ?? waiter.deadline
             waiter.deadline = max(waiter.deadline, now + .seconds(1))
             turn.append(waiter)

@@ -20,9 +20,12 @@ func current(server: DqliteServer, configuration: inout DqliteNodeConfiguration,
 
 func transactions(client: DqliteClient, any: any DqliteQueryable, some: some DqliteQueryable) async throws {
     try await client.withTransaction { try await $0.execute("DELETE FROM book") }
+    try await any.write(repeatable: true, timeout: .seconds(1)) { _ in }
+    try await any.read(repeatable: true) { _ in }
+    try await any.withOptimisticTransaction(repeatable: false) { _, _ in }
     try await any.withTransaction(.deferred, options: .defaults) { _ in }
-    try await any.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
-    try await some.withTransaction(.deferred, retry: .never, options: .defaults, file: "", line: 1) { _ in }
+    try await any.withTransaction(.deferred, repeatable: false, options: .defaults, file: "", line: 1) { _ in }
+    try await some.withTransaction(.deferred, repeatable: false, options: .defaults, file: "", line: 1) { _ in }
 }
 
 // A program's own `write` and `read` win over those of the library.

@@ -50,7 +50,10 @@ import Logging
         switch verb {
         case "execute": return "\(try await client.execute(query, options: options).changes)"
         case "query": return try await client.value(query, as: String.self, options: options)
-        default: return try await client.write(timeout: timeout) { try await $0.value(query, as: String.self) }
+        default:
+            return try await client.write(repeatable: true, timeout: timeout) {
+                try await $0.value(query, as: String.self)
+            }
         }
     }
 

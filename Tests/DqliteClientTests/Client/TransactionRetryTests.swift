@@ -11,7 +11,7 @@ import Testing
     /// Runs a transaction in a cluster whose first leader loses leadership when it receives the given statement, and
     /// then responds with the given failure.
     private func run(
-        retry: DqliteTransactionRetry, failing sql: String, _ response: Response.Body,
+        repeatable: Bool, failing sql: String, _ response: Response.Body,
         _ body: @escaping @Sendable (DqliteTransaction) async throws -> Void = { try await $0.execute("DELETE FROM t") }
     ) async throws -> (result: Result<Void, any Error>, requests: [String]) {
         let outcome = Mutex<(Result<Void, any Error>, [String])?>(nil)
@@ -25,7 +25,7 @@ import Testing
             { cluster in
                 try await cluster.client { client in
                     do {
-                        try await client.withTransaction(retry: retry) { try await body($0) }
+                        try await client.withTransaction(repeatable: repeatable) { try await body($0) }
                         outcome.withLock { $0 = (.success(()), cluster.requests) }
                     } catch {
                         outcome.withLock { $0 = (.failure(error), cluster.requests) }
@@ -39,7 +39,7 @@ import Testing
         let second = ["1: BEGIN IMMEDIATE", "1: DELETE FROM t", "1: COMMIT"]
         for (sql, code) in [("DELETE FROM t", UInt64(10250)), ("DELETE FROM t", 516), ("COMMIT", 10506)] {
             let (result, requests) = try await self.run(
-                retry: .ifNotCommitted, failing: sql, failure(code, "no", .notCommitted))
+                repeatable: true, failing: sql, failure(code, "no", .notCommitted))
             #expect(throws: Never.self) { try result.get() }
             #expect(requests.suffix(3) == second[...])
             #expect(requests.contains("0: ROLLBACK"))
@@ -47,12 +47,12 @@ import Testing
     }
 
     @Test func transactionDoesNotRunAgainWithoutPermissionOrReason() async throws {
-        for (retry, sql, response) in [
-            (DqliteTransactionRetry.never, "DELETE FROM t", failure(10250, "not leader", .notCommitted)),
-            (.ifNotCommitted, "COMMIT", failure(10506, "leadership lost", .unknown)),
-            (.ifNotCommitted, "DELETE FROM t", failure(2067, "UNIQUE constraint failed", .notCommitted)),
+        for (repeatable, sql, response) in [
+            (false, "DELETE FROM t", failure(10250, "not leader", .notCommitted)),
+            (true, "COMMIT", failure(10506, "leadership lost", .unknown)),
+            (true, "DELETE FROM t", failure(2067, "UNIQUE constraint failed", .notCommitted)),
         ] {
-            let (result, requests) = try await self.run(retry: retry, failing: sql, response)
+            let (result, requests) = try await self.run(repeatable: repeatable, failing: sql, response)
             let error = #expect(throws: DqliteError.self) { try result.get() }
             #expect(error?.outcome == (sql == "COMMIT" ? .unknown : .notCommitted))
             #expect(requests.count { $0.contains("BEGIN") } == 1)
@@ -61,7 +61,7 @@ import Testing
 
     @Test func errorOfClosureIsNotRetried() async throws {
         let (result, requests) = try await self.run(
-            retry: .ifNotCommitted, failing: "DELETE FROM t", failure(10250, "not leader", .notCommitted)
+            repeatable: true, failing: "DELETE FROM t", failure(10250, "not leader", .notCommitted)
         ) { transaction in
             do { try await transaction.execute("DELETE FROM t") } catch { throw ClosureError() }
         }
@@ -109,7 +109,7 @@ import Testing
                     // Long enough for the other node to respond on a busy machine.
                     $0.probeTimeout = .seconds(2)
                 } _: { client in
-                    try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                    try await client.withTransaction(repeatable: true) { transaction in
                         _ = try await transaction.execute("DELETE FROM t")
                     }
                 }

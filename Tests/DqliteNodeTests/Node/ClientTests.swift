@@ -158,7 +158,7 @@ struct ClientTests {
                 for _ in 0..<4 {
                     group.addTask {
                         for _ in 0..<5 {
-                            try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                            try await client.withTransaction(repeatable: true) { transaction in
                                 let number = try await transaction.value("SELECT n FROM t", as: Int.self)
                                 try await transaction.execute("UPDATE t SET n = \(number + 1)")
                             }

@@ -73,7 +73,7 @@ struct NextTurnTests {
                 for number in stride(from: task, to: 36, by: 12) {
                     let write = Task {
                         let timeout: Duration = number % 7 == 3 ? .milliseconds(1100) : .seconds(60)
-                        try await turns.follower.write(timeout: timeout) { transaction in
+                        try await turns.follower.write(repeatable: losesLeader, timeout: timeout) { transaction in
                             try await Self.count(number, in: transaction, needsLeader: number % 2 == 0)
                             if losesLeader, number == 14 { turns.cluster.kill(leader) }
                         }

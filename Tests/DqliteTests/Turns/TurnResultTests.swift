@@ -243,13 +243,13 @@ struct TurnResultTests {
         let schema = "CREATE TABLE t (n); INSERT INTO t (rowid, n) VALUES (\(Int64.max), 0)"
         try await TurnCluster.with(schema, configure: configure) { turns in
             let insert: DqliteQuery = "INSERT INTO t VALUES (1)"
-            let id = try await turns.follower.write { try await $0.execute(insert).lastInsertRowID }
+            let id = try await turns.follower.write(repeatable: true) { try await $0.execute(insert).lastInsertRowID }
             isTrue = try await turns.leader.values("SELECT rowid FROM t WHERE n", as: Int64.self).collect() == [id]
             // The error of a run whose results are refuted must not reach the caller, even after a move.
             for moves in [false, true] {
                 var runs = 0
                 let error = await #expect(throws: Thrown.self) {
-                    try await turns.follower.write { transaction in
+                    try await turns.follower.write(repeatable: true) { transaction in
                         runs += 1
                         try await transaction.execute(insert)
                         if moves { _ = try? await transaction.execute("PRAGMA user_version") }

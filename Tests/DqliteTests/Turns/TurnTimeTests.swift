@@ -63,7 +63,7 @@ struct TurnTimeTests {
 
     @Test func singleStatementsOnAnIdleFollowerSoonTakeNoTurn() async throws {
         try await TurnCluster.with(Self.schema, roundTrip: .milliseconds(2), weighs: true) { turns in
-            for number in 0..<30 { try await turns.follower.write { try await $0.add(number) } }
+            for number in 0..<30 { try await turns.follower.write(repeatable: true) { try await $0.add(number) } }
             #expect(try await turns.leader.numbers() == Array(0..<30))
             if isTimeSimulated { #expect(turns.counts.replayed <= 10) }
         }
@@ -123,7 +123,7 @@ struct TurnTimeTests {
             let write = try await turns.leader.write { holder in
                 _ = try await holder.numbers()
                 let write = Task.detached {
-                    try await follower.write { transaction in
+                    try await follower.write(repeatable: true) { transaction in
                         let options = DqliteCallOptions(timeout: .milliseconds(50))
                         let error = await #expect(throws: DqliteError.self) {
                             try await transaction.execute("INSERT INTO t VALUES (1)", options: options)
@@ -160,7 +160,7 @@ struct TurnTimeTests {
             let leader = try await turns.cluster.leader()
             try await inTasks(10) { task in
                 for number in stride(from: task, to: 60, by: 10) {
-                    try await turns.followers[task % 2].write { transaction in
+                    try await turns.followers[task % 2].write(repeatable: true) { transaction in
                         try await transaction.add(number)
                         if number == 25 { turns.cluster.kill(leader) }
                         try await Workload.hotRow.run(in: transaction)

@@ -7,7 +7,7 @@ import Testing
 @Suite(.exclusive, .timeLimit(.minutes(3)), .serialized)
 struct ClosureKindTests {
     enum Kind: CaseIterable {
-        case write, read, transaction, readOnly, nested, optimistic
+        case write, read, repeatableRead, transaction, nested, optimistic
 
         func run(
             on client: DqliteClient, timeout: Duration, _ body: (any DqliteQueryable) async throws -> Int
@@ -17,10 +17,11 @@ struct ClosureKindTests {
             case .write: return try await client.write(timeout: timeout, body)
             case .read: return try await client.read(timeout: timeout, body)
             case .transaction: return try await client.withTransaction(options: options) { try await body($0) }
-            case .readOnly: return try await client.withReadOnlyTransaction(options: options, body)
+            case .repeatableRead: return try await client.read(repeatable: true, timeout: timeout, body)
             case .nested: return try await client.write { try await $0.write(timeout: timeout, body) }
             case .optimistic:
-                return try await client.withOptimisticTransaction(options: options) { reads, _ in try await body(reads)
+                return try await client.withOptimisticTransaction(repeatable: true, options: options) { reads, _ in
+                    try await body(reads)
                 }
                 .value
             }
@@ -73,7 +74,13 @@ struct ClosureKindTests {
                 { try await $0.value("SELECT 1 + 0 * changes()", as: Int.self) },
                 { try await 1 + Int($0.execute("SELECT 1").changes) },
             ]
-            for (index, use) in uses.enumerated() { #expect(try await client.read(use) == 1, "\(index)") }
+            for (index, use) in uses.enumerated() {
+                #expect(try await client.read(repeatable: true, use) == 1, "\(index)")
+            }
+            // Only a repeatable local read can have the session that changes() needs.
+            for (index, use) in uses.enumerated() where index != 3 || route != .localReads {
+                #expect(try await client.read(use) == 1, "\(index)")
+            }
             let rows = try await client.read { try await $0.query("SELECT * FROM wide") }
             #expect(try await rows.collect().count == 300)
         }
@@ -83,7 +90,7 @@ struct ClosureKindTests {
         try await DqliteTestCluster.with(migrations: Copies.migrations) { _, client in
             for prepares in [false, true] {
                 var runs = 0
-                let count = try? await client.read { transaction in
+                let count = try? await client.read(repeatable: true) { transaction in
                     runs += 1
                     if runs == 1 { _ = try await client.cluster.transferLeadership() }
                     if prepares { try await transaction.withPreparedStatement("SELECT 1") { _ in } }

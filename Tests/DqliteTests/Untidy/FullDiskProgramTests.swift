@@ -29,20 +29,12 @@ struct FullDiskProgramTests {
                 try await database.write { try await $0.addEvent() }
                 try await cluster.waitUntilEqual()
                 var runs = 0
-                let (count, _) = try await database.withOptimisticTransaction { snapshot, _ in
+                let (count, _) = try await database.withOptimisticTransaction(repeatable: true) { snapshot, _ in
                     runs += 1
                     return try await snapshot.eventCount()
                 }
                 #expect(count == round + 1 && runs == 1)
             }
-        }
-    }
-
-    /// Does to the open transactions what a write of another client does if the log has no space for it.
-    private func refuseWrite(in database: DqliteDatabase) throws {
-        let engine = try #require(database.node.member.withLock { $0?.engines.engine })
-        for open in engine.state.withLock({ $0.databases.values.map(\.database) }) {
-            _ = open.doomOverlay(.noSpace("no space left for the log"))
         }
     }
 
@@ -54,9 +46,9 @@ struct FullDiskProgramTests {
             try await inTasks(8) { task in
                 for number in stride(from: task, to: 64, by: 8) {
                     do {
-                        try await turns.follower.write { transaction in
+                        try await turns.follower.write(repeatable: true) { transaction in
                             try await transaction.add(number)
-                            if steps.next() % 11 == 3 { try self.refuseWrite(in: turns.leader) }
+                            if steps.next() % 11 == 3 { try turns.leader.refuseWrite() }
                             for _ in 0..<3 { #expect(try await transaction.numbers().contains(number)) }
                         }
                         committed.withLock { $0.append(number) }
@@ -76,15 +68,15 @@ struct FullDiskProgramTests {
             var refusals = 0
             func count(_ transaction: DqliteTransaction) async throws -> Int {
                 let rows = try await transaction.query("SELECT zeroblob(9000), pause(1) FROM wide")
-                if refusals > 0 { try self.refuseWrite(in: database) }
+                if refusals > 0 { try database.refuseWrite() }
                 refusals -= 1
                 do { return try await rows.collect().count } catch { throw ProgramError() }
             }
             // The dqlite encoding has no held snapshots, so its read needs a run without a refusal.
             refusals = route == .dqliteEncoding ? 1 : .max
-            #expect(try await client.read(count) == 300)
+            #expect(try await client.read(repeatable: true, count) == 300)
             refusals = 1
-            #expect(try await client.write(count) == 300)
+            #expect(try await client.write(repeatable: true, count) == 300)
         }
     }
 }

@@ -25,7 +25,9 @@ struct MissingValueTests {
             batch.add("INSERT INTO t VALUES (3)")
             batch.add(writes[0])
             await self.expectRefusal { try await client.execute(batch) }
-            await self.expectRefusal { try await client.withOptimisticTransaction { _ = $1.add(writes[0]) } }
+            await self.expectRefusal {
+                try await client.withOptimisticTransaction(repeatable: true) { _ = $1.add(writes[0]) }
+            }
             try await client.write { transaction in
                 await self.expectRefusal { try await transaction.execute(writes[0]) }
                 try await transaction.add(4)

@@ -252,7 +252,7 @@ struct WholeTransactionTests {
         try await route.with(callTimeout: .seconds(5)) { client, witness async throws in
             var runs = 0
             let error = await #expect(throws: DqliteError.self) {
-                try await client.write { transaction in
+                try await client.write(repeatable: true) { transaction in
                     runs += 1
                     try await transaction.add(0)
                     await self.stop("SELECT n + pause(10) FROM wide", in: transaction, isCanceled: isCanceled)

@@ -37,9 +37,9 @@ struct ClosureCall {
     }
 
     private func judgeRepetition() {
-        if self.repeats, self.context.isReadOnly, self.context.transaction?.value.needsSession == true { return }
-        let causes = self.repeats ? Cause.ofLoss.union([.shortTimeout]) : []
-        self.context.require(causes, for: "the closure of \(self.name) runs again")
+        guard self.repeats else { return self.context.run.report("the closure of \(self.name) runs twice") }
+        if self.context.isReadOnly, self.context.transaction?.value.needsSession == true { return }
+        self.context.require(Cause.ofLoss.union([.shortTimeout]), for: "the closure of \(self.name) runs again")
     }
 
     func succeed() {

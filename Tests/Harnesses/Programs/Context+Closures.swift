@@ -7,7 +7,7 @@ extension Context {
         if kind == .deferredTransaction, self.transaction == nil { context.causes.insert(.deferredLock) }
         if !kind.onlyReads { self.transaction?.update { $0.needsSession = true } }
         var call = ClosureCall(
-            "\(kind)", at: context, onlyReads: kind.onlyReads, repeats: kind == .write || kind == .read)
+            "\(kind)", at: context, onlyReads: kind.onlyReads, repeats: kind.isRepeatable)
         var escaped: DqliteTransaction?
         do {
             try await self.open(kind) { transaction in
@@ -27,11 +27,11 @@ extension Context {
     private func open(_ kind: Step.Closure, _ body: (DqliteTransaction) async throws -> Void) async throws {
         let (source, options) = (self.source, self.options)
         switch kind {
-        case .write: try await source.write(timeout: self.timeout, body)
-        case .read: try await source.read(timeout: self.timeout, body)
+        case .write, .repeatableWrite:
+            try await source.write(repeatable: kind.isRepeatable, timeout: self.timeout, body)
+        case .read, .repeatableRead: try await source.read(repeatable: kind.isRepeatable, timeout: self.timeout, body)
         case .transaction: try await source.withTransaction(options: options) { try await body($0) }
         case .deferredTransaction: try await source.withTransaction(.deferred, options: options) { try await body($0) }
-        case .readOnlyTransaction: try await source.withReadOnlyTransaction(options: options, body)
         }
     }
 
@@ -46,11 +46,12 @@ extension Context {
         }
     }
 
-    func transactOptimistically(_ steps: [Step], violates: Bool) async throws {
+    func transactOptimistically(_ steps: [Step], violates: Bool, repeatable: Bool) async throws {
         let context = self.with { if violates { $0.causes.insert(.violatedConstraint) } }
-        var call = ClosureCall("withOptimisticTransaction", at: context, onlyReads: false, repeats: true)
+        var call = ClosureCall("withOptimisticTransaction", at: context, onlyReads: false, repeats: repeatable)
         do {
-            try await self.source.withOptimisticTransaction(options: self.options) { snapshot, writes in
+            try await self.source.withOptimisticTransaction(repeatable: repeatable, options: self.options) {
+                snapshot, writes in
                 try await call.run(on: snapshot) { inner in
                     try await inner.perform(steps)
                     for violates in [false, violates] {

@@ -21,7 +21,8 @@ extension Context {
         case .forbidWrites: try await self.forbidWrites()
         case .liveQuery(let computesParameter): try await self.observeWrite(computesParameter: computesParameter)
         case .closure(let kind, let steps, let escapes): try await self.transact(kind, steps, escapes: escapes)
-        case .optimistic(let steps, let violates): try await self.transactOptimistically(steps, violates: violates)
+        case .optimistic(let steps, let violates, let repeatable):
+            try await self.transactOptimistically(steps, violates: violates, repeatable: repeatable)
         case .whileLeading(let steps): try await self.performWhileLeading(steps)
         case .on(let target, let steps):
             // The outcome of such an error says nothing about the transaction around it.

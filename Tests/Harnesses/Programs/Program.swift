@@ -28,7 +28,9 @@ package struct Program: Sendable, CustomStringConvertible {
                 insert, select, .insert(.returning(all)), .insert(.batch), .insert(.script), optimistic,
                 .closure(.write, [.insert(.prepared), .closure(.write, [.insert(.list)])]),
                 .closure(.read, [.checkSnapshot, rival, .checkSnapshot]),
-                .closure(.transaction, [insert]), .closure(.readOnlyTransaction, [select]),
+                .closure(.transaction, [insert]), .closure(.repeatableRead, [select]),
+                .closure(.repeatableWrite, [insert]),
+                .optimistic([select], repeatable: false),
                 .liveQuery(computesParameter: false), .liveQuery(computesParameter: true),
                 .on(.tenant, [insert]), .whileLeading([insert]),
             ])

@@ -18,9 +18,12 @@ struct ProgramGenerator {
     private var random: SeededRandom
     private let isCalm: Bool
     private let transfers: Bool
+    /// Whether most of the program's writes are repeatable. The others must run their closure once, whatever fails.
+    private let repeats: Bool
 
     init(seed: UInt64, mayTransfer: Bool) {
         self.random = SeededRandom(seed: seed)
+        self.repeats = seed.isMultiple(of: 2)
         self.isCalm = self.random.once(in: 3)
         self.transfers = self.random.once(in: 8) && mayTransfer && !self.isCalm
     }
@@ -56,7 +59,9 @@ struct ProgramGenerator {
         case 2: return .children([.ignore(self.closure(at: position))] + self.steps([1, 2], below: position))
         case 3 where !position.onlyReads:
             let reads: [Step] = [.select(rows: self.rows(), self.random.pick([.drop, .loop([], leaves: false)]))]
-            return .optimistic(reads + (self.random.once(in: 5) ? [.fail] : []), violates: self.random.once(in: 5))
+            return .optimistic(
+                reads + (self.random.once(in: 5) ? [.fail] : []), violates: self.random.once(in: 5),
+                repeatable: self.repeats)
         // A savepoint that waits for another database would let the other tasks in.
         case 4 where !position.isOnTenant && position.closures.count < 2:
             outside.isOnTenant = true
@@ -68,8 +73,10 @@ struct ProgramGenerator {
     }
 
     private mutating func closure(at position: Position) -> Step {
-        let kinds: [Step.Closure] = [.write, .read, .read, .transaction, .deferredTransaction, .readOnlyTransaction]
-        let kind = self.random.chance(40) ? .write : self.random.pick(kinds)
+        let kinds: [Step.Closure] = [
+            .write, .read, .repeatableRead, .transaction, .deferredTransaction, self.repeats ? .repeatableRead : .read,
+        ]
+        let kind = self.random.chance(40) ? (self.repeats ? .repeatableWrite : .write) : self.random.pick(kinds)
         var inner = position
         inner.closures.append(kind)
         var steps = self.steps(below: inner)

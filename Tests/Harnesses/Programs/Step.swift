@@ -23,9 +23,10 @@ package indirect enum Step: Sendable {
     }
 
     package enum Closure: Sendable {
-        case write, read, transaction, deferredTransaction, readOnlyTransaction
+        case write, read, repeatableWrite, repeatableRead, transaction, deferredTransaction
 
-        var onlyReads: Bool { self == .read || self == .readOnlyTransaction }
+        var onlyReads: Bool { self == .read || self == .repeatableRead }
+        var isRepeatable: Bool { self == .repeatableWrite || self == .repeatableRead }
     }
 
     /// The target of calls that do not belong to the transaction around them.
@@ -45,7 +46,7 @@ package indirect enum Step: Sendable {
     /// If `escapes` is set, the program uses the closure's parameter once more after its end.
     case closure(Closure, [Step], escapes: Bool = false)
     /// Runs steps on the snapshot, and then adds rows.
-    case optimistic([Step], violates: Bool = false)
+    case optimistic([Step], violates: Bool = false, repeatable: Bool = true)
     /// Runs steps in `whileLeading` if the instance leads, and otherwise directly.
     case whileLeading([Step])
     case on(Target, [Step])

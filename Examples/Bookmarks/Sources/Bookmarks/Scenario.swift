@@ -31,7 +31,7 @@ struct Scenario: Sendable {
     // MARK: Statements
 
     private func addBookmarks(_ site: String, _ round: Int, _ now: Date) async throws -> Int {
-        try await self.database.write { database in
+        try await self.database.write(repeatable: true) { database in
             try await database.importBookmarks([
                 (url: "\(site)/sqlite", title: "SQLite \(round)", created: now),
                 (url: "\(site)/raft", title: nil, created: now.addingTimeInterval(-100 * 86400)),
@@ -65,7 +65,7 @@ struct Scenario: Sendable {
 
     private func useTags(_ site: String, _ id: Int, _ round: Int) async throws {
         let other = try await self.database.bookmarkID(url: "\(site)/sqlite")
-        try await self.database.write { database in
+        try await self.database.write(repeatable: true) { database in
             try await database.addTags([(bookmark: id, tag: "language"), (bookmark: id, tag: "backend")])
             try await database.renameTag(new: "server", old: "backend")
             try await database.copyTags(target: other, source: id)
@@ -79,7 +79,7 @@ struct Scenario: Sendable {
     }
 
     private func useVisits(_ id: Int, _ now: Date) async throws {
-        try await self.database.write { database in
+        try await self.database.write(repeatable: true) { database in
             // An earlier attempt may have been committed although its response was lost. Delete its visits, because no
             // unique key prevents duplicates.
             try await database.deleteOldVisits(before: now.addingTimeInterval(86400))
@@ -97,7 +97,7 @@ struct Scenario: Sendable {
     }
 
     private func deleteBookmarks(_ site: String) async throws {
-        try await self.database.write { database in
+        try await self.database.write(repeatable: true) { database in
             let id = try await database.bookmarkID(url: "\(site)/sqlite")
             try self.check(await database.deleteBookmark(id: id) == 1)
             // Add the bookmark again, so that the transaction can be repeated.

@@ -65,7 +65,7 @@ func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestCont
         let new = try await request.decode(as: Bookmark.self, context: context)
         let id = try context.parameters.require("id", as: Int.self)
         guard new.id == id else { throw HTTPError(.badRequest) }
-        try await database.write { transaction in
+        try await database.write(repeatable: true) { transaction in
             _ = try await transaction.deleteBookmark(id: new.id)
             try await transaction.addBookmark(id: new.id, url: new.url, created: new.created)
         }

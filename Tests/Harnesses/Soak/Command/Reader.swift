@@ -21,7 +21,8 @@ struct Reader {
                 let start = ContinuousClock.now
                 let inTransaction = isLocal && random.once(in: 2)
                 let rows = try await self.run.tally.retrying {
-                    try await inTransaction ? client.read { try await $0.rows(of: probe) } : client.rows(of: probe)
+                    try await inTransaction
+                        ? client.read(repeatable: true) { try await $0.rows(of: probe) } : client.rows(of: probe)
                 }
                 self.run.tally.record(.read, by: self.number, latency: isLocal ? nil : .now - start)
                 try self.check(rows, of: probe, from: acknowledged)
@@ -57,7 +58,7 @@ struct Reader {
     /// Keeps a snapshot of the leader's overlay open at all times.
     func overlapTransactions() async throws {
         try await self.overlap(.readTransaction) { body in
-            try await self.client.withReadOnlyTransaction { try await body($0) }
+            try await self.client.read { try await body($0) }
         }
     }
 

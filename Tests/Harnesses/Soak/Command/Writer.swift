@@ -34,7 +34,7 @@ struct Writer {
     private func commitOptimistically(_ change: DqliteQuery, as step: Int) async throws {
         var random = self.run.random(for: "writer \(self.number), step \(step)")
         let probe = self.run.model.probe(writer: self.number, near: step, using: &random)
-        let rows = try await self.client.withOptimisticTransaction { snapshot, writes in
+        let rows = try await self.client.withOptimisticTransaction(repeatable: true) { snapshot, writes in
             defer { writes.add(change) }
             return try await snapshot.rows(of: probe)
         }.value
@@ -52,7 +52,7 @@ struct Writer {
                     try await self.client.execute(change)
                     return
                 }
-                try await self.client.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await self.client.withTransaction(repeatable: true) { transaction in
                     try await transaction.execute(change)
                     try self.run.model.check(try await transaction.rows(of: probe), of: probe, steps: step...step)
                 }

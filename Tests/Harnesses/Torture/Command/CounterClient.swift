@@ -34,7 +34,7 @@ struct CounterClient: Sendable {
             self.journal.append(call)
             do {
                 if self.usesTransactions {
-                    call.number = try await self.database.withTransaction(retry: .ifNotCommitted) { transaction in
+                    call.number = try await self.database.withTransaction(repeatable: true) { transaction in
                         try await transaction.value(increment, as: Int.self)
                     }
                 } else {

@@ -86,7 +86,7 @@ struct ListWorkload: Workload {
     ) async {
         await self.recorder.perform(client: client.number, isWrite: Self.isWrite(steps), .init(steps)) {
             try await client.client.withTransaction(
-                mode, retry: sharesCommits ? .ifNotCommitted : .never,
+                mode, repeatable: sharesCommits,
                 options: sharesCommits ? .sharingCommits : .defaults
             ) { try await Self.run(steps, in: $0) }
         }
@@ -98,7 +98,7 @@ struct ListWorkload: Workload {
         let steps = (first..<first + 6).map { ListTransaction.Step.read(list: $0, values: nil) }
         await self.recorder.perform(client: client.number, isWrite: false, .init(steps)) {
             do {
-                return try await client.client.withTransaction(retry: .ifNotCommitted, options: .sharingCommits) {
+                return try await client.client.withTransaction(repeatable: true, options: .sharingCommits) {
                     throw Learned(reads: try await Self.run(steps, in: $0))
                 }
             } catch let learned as Learned {

@@ -113,7 +113,9 @@ struct ReadClient: Sendable {
             guard inTransaction else {
                 return try await self.source.value(Self.version, as: Int.self, options: options)
             }
-            return try await self.source.reading(consistency).read { try await $0.value(Self.version, as: Int.self) }
+            return try await self.source.reading(consistency).read(repeatable: true) {
+                try await $0.value(Self.version, as: Int.self)
+            }
         }
     }
 
@@ -121,7 +123,7 @@ struct ReadClient: Sendable {
         await self.record(.localRead(maximumLag: maximumLag, tokenVersion: nil)) {
             let source = self.source.reading(.local(maximumLag: maximumLag))
             guard inTransaction else { return try await source.value(Self.version, as: Int.self) }
-            return try await source.read { try await $0.value(Self.version, as: Int.self) }
+            return try await source.read(repeatable: true) { try await $0.value(Self.version, as: Int.self) }
         }
     }
 

@@ -14,7 +14,8 @@ extension SQLSender {
         }
         var (last, sent, response) = (SQLUnit?.none, began, SQLResponse.confirmation)
         do {
-            let results = try await self.source.withOptimisticTransaction(options: options) { snapshot, writes in
+            let results = try await self.source.withOptimisticTransaction(repeatable: true, options: options) {
+                snapshot, writes in
                 var unit = await self.read(requests.filter { $0.kind == .read }, from: snapshot, options)
                 if last == nil, unit.number % 2 == 0 { await self.provokeConflict() }
                 unit.acceptsEarlyResponses = true

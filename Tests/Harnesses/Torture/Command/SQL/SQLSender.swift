@@ -126,7 +126,7 @@ final class SQLSender: Sendable {
         var (last, response, sent) = (begin, SQLResponse.success, began)
         do {
             try await self.source.withTransaction(
-                mode, retry: manner.retries ? .ifNotCommitted : .never, options: options
+                mode, repeatable: manner.retries, options: options
             ) {
                 transaction in
                 if !units.isEmpty {

@@ -1,36 +1,9 @@
 import DqliteProtocol
 import Synchronization
 
-extension DqliteQueryable {
-    /// Runs `body` on the leader, in a transaction that cannot write. Prefer ``read(timeout:file:line:_:)``, unless
-    /// `body` must run at most once.
-    ///
-    /// All its queries see the database as it was at the first of them. The transaction neither takes the write lock
-    /// nor holds up writers. A statement that would write fails with SQLITE_READONLY. The closure may also use
-    /// the database itself, for example to record its progress. In a live query, it reads the query's snapshot.
-    ///
-    /// - Parameters:
-    ///   - retry: When to run `body` again. Connections and transactions ignore this, because they belong to one node.
-    ///   - options: Overrides for the statements that begin and end the transaction.
-    ///   - file: The caller's file, for error messages.
-    ///   - line: The caller's line, for error messages.
-    ///   - body: The transaction's queries.
-    /// - Throws: The error that `body` throws, or ``DqliteError``.
-    @discardableResult
-    public func withReadOnlyTransaction<Value>(
-        retry: DqliteTransactionRetry = .never, options: DqliteCallOptions = .defaults, file: String = #fileID,
-        line: Int = #line, _ body: (DqliteTransaction) async throws -> Value
-    ) async throws -> Value {
-        var readOnly = options
-        if options.context.kind == .write { readOnly.context.kind = .readOnly }
-        return try await self.withTransaction(.deferred, retry: retry, options: readOnly, file: file, line: line) {
-            try await $0.withoutWrites(file, line, body)
-        }
-    }
-}
-
 extension DqliteTransaction {
-    fileprivate func withoutWrites<Value>(
+    /// Runs the closure of a `read`, in which a statement that would write fails with SQLITE_READONLY.
+    func withoutWrites<Value>(
         _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         guard self.snapshot == nil, self.state.snapshot == nil else { return try await body(self) }
@@ -41,7 +14,10 @@ extension DqliteTransaction {
         }
         self.state.readOnlyClosures.add(1, ordering: .relaxed)
         let result: Result<Value, any Error> = await Result.of {
-            try await self.setQueryOnly(true, file, line)
+            do throws(DqliteError) { try await self.setQueryOnly(true, file, line) } catch {
+                if self.ownsSession { self.state.hasFailedToBegin.store(true, ordering: .relaxed) }
+                throw error
+            }
             return try await body(self)
         }
         if !self.ownsSession, self.state.readOnlyClosures.subtract(1, ordering: .relaxed).newValue == 0 {
