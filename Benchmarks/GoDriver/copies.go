@@ -31,7 +31,7 @@ type copies struct {
 const embedded = 2
 
 func (c *copies) start(ctx context.Context, copy, folder string, roundTrip time.Duration) (err error) {
-	c.name, c.source, c.store = "copies"+roundTrip.String(), "benchmark.db", client.NewInmemNodeStore()
+	c.name, c.source, c.store = c.name+"copies"+roundTrip.String(), "benchmark.db", client.NewInmemNodeStore()
 	if c.log, err = os.Create(filepath.Join(folder, "copies.log")); err != nil {
 		return err
 	}
