@@ -169,8 +169,8 @@ final class RowIterator {
             // A cancellation after the first part only drops rows.
             let own: DqliteError? = error.code == .cancelled ? nil : origin.transaction?.failed(error, origin.query)
             var failure: DqliteError = own ?? error
-            // The request may write, so the connection does not know that a SELECT has committed nothing.
-            if self.columns != nil, origin.query.onlyReads { failure = failure.with(outcome: .notCommitted) }
+            // The connection knows only that the request may write, and not what the first rows have proven.
+            if self.columns != nil, self.outcome != .unknown { failure = failure.with(outcome: self.outcome) }
             throw self.within(failure.at(file: origin.file, line: origin.line, sql: origin.sql))
         }
         if self.parts.isEmpty {
