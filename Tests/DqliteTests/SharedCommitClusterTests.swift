@@ -21,31 +21,29 @@ struct SharedCommitClusterTests {
             let database = try cluster.database(leader)
             var counts: [Int] = []
             let outcome: Result<Int, any Error> = try await database.client.withConnection { connection in
+                // The closure waits for this lock, so its first run follows the insert.
+                try await connection.execute("BEGIN IMMEDIATE; INSERT INTO t VALUES (1)")
                 cluster.disconnect(leader)
-                async let lost = try? connection.execute("INSERT INTO t VALUES (1)")
-                var outcome: Result<Int, any Error>
-                repeat {
-                    do {
-                        outcome = .success(
-                            try await database.withTransaction(repeatable: true, options: .sharingCommits) {
-                                let count = try await $0.value("SELECT count(*) FROM t", as: Int.self)
-                                counts.append(count)
-                                // The insert has not run yet, and this transaction has nothing to wait for.
-                                guard counts.contains(1) else { throw CancellationError() }
-                                if count == 1 {
-                                    _ = try await cluster.leader(except: leader)
-                                    cluster.reconnect(leader)
-                                }
-                                return try await self.end($0, ending, after: count)
-                            })
-                    } catch {
-                        outcome = .failure(error)
+                async let lost = try? connection.execute("COMMIT")
+                let outcome: Result<Int, any Error>
+                do {
+                    let count = try await database.withTransaction(repeatable: true, options: .sharingCommits) {
+                        let count = try await $0.value("SELECT count(*) FROM t", as: Int.self)
+                        counts.append(count)
+                        if count == 1 {
+                            _ = try await cluster.leader(except: leader)
+                            cluster.reconnect(leader)
+                        }
+                        return try await self.end($0, ending, after: count)
                     }
-                } while !counts.contains(1)
+                    outcome = .success(count)
+                } catch {
+                    outcome = .failure(error)
+                }
                 #expect(await lost == nil)
                 return outcome
             }
-            #expect(counts.last == 0)
+            #expect(counts.first == 1 && counts.last == 0)
             switch outcome {
             case .success(let count): #expect(count == 0 && (ending == .result || ending == .constraint))
             case .failure(let error): #expect((error as? Seen)?.count == 0, "\(error)")

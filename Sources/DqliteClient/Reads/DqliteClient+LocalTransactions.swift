@@ -28,13 +28,14 @@ extension DqliteClient {
 
     /// Runs `body` on a current snapshot of the leader, and closes the session (rule 72).
     ///
-    /// - Returns: `nil` if the call needs another attempt, whose transaction finds out why the snapshot has failed.
+    /// - Returns: `nil` if the call needs another attempt.
     func readSnapshot<Value>(
         in session: MemberConnection.Lease, repeatable: Bool, until deadline: NIODeadline,
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value? {
         defer { session.connection.drop() }
         let current = ReadFreshness(maximumLag: .zero, minimumIndex: 0)
+        // After an error, the next attempt begins a transaction, which reports the cause if it lasts.
         guard let held = repeatable ? current : try? await session.connection.openSnapshot(current, until: deadline)
         else {
             session.leader.rollsBackReads = false

@@ -17,7 +17,7 @@ struct QueryRestart: Sendable {
     func rows(after error: DqliteError) async throws(DqliteError) -> DqliteRowSequence {
         var next: QueryRestart = self
         next.options.context.deadline = self.attempts?.deadline ?? self.deadline
-        guard error.canBeRetried, !error.isOverload,
+        guard error.reaction(of: .program) != .fail, !error.isOverload,
             var attempts = self.attempts ?? (try? self.client.begin(next.options, onlyReads: true)),
             await attempts.pause()
         else { throw error }

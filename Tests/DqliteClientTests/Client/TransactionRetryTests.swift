@@ -10,8 +10,10 @@ import Testing
 
     /// Runs a transaction in a cluster whose first leader loses leadership when it receives the given statement, and
     /// then responds with the given failure.
+    ///
+    /// - Parameter confirmsRollback: Whether the node stays the leader instead, so that ROLLBACK succeeds.
     private func run(
-        repeatable: Bool, failing sql: String, _ response: Response.Body,
+        repeatable: Bool, failing sql: String, _ response: Response.Body, confirmsRollback: Bool = false,
         _ body: @escaping @Sendable (DqliteTransaction) async throws -> Void = { try await $0.execute("DELETE FROM t") }
     ) async throws -> (result: Result<Void, any Error>, requests: [String]) {
         let outcome = Mutex<(Result<Void, any Error>, [String])?>(nil)
@@ -19,7 +21,7 @@ import Testing
             .protobuf,
             respond: { cluster, node, exchange in
                 guard node == 0, exchange.sql == sql else { return try exchange.respond(done) }
-                cluster.elect(1)
+                if !confirmsRollback { cluster.elect(1) }
                 try exchange.respond(response)
             },
             { cluster in
@@ -52,7 +54,8 @@ import Testing
             (true, "COMMIT", failure(10506, "leadership lost", .unknown)),
             (true, "DELETE FROM t", failure(2067, "UNIQUE constraint failed", .notCommitted)),
         ] {
-            let (result, requests) = try await self.run(repeatable: repeatable, failing: sql, response)
+            let (result, requests) = try await self.run(
+                repeatable: repeatable, failing: sql, response, confirmsRollback: repeatable && sql != "COMMIT")
             let error = #expect(throws: DqliteError.self) { try result.get() }
             #expect(error?.outcome == (sql == "COMMIT" ? .unknown : .notCommitted))
             #expect(requests.count { $0.contains("BEGIN") } == 1)
@@ -61,7 +64,8 @@ import Testing
 
     @Test func errorOfClosureIsNotRetried() async throws {
         let (result, requests) = try await self.run(
-            repeatable: true, failing: "DELETE FROM t", failure(10250, "not leader", .notCommitted)
+            repeatable: true, failing: "DELETE FROM t", failure(10250, "not leader", .notCommitted),
+            confirmsRollback: true
         ) { transaction in
             do { try await transaction.execute("DELETE FROM t") } catch { throw ClosureError() }
         }

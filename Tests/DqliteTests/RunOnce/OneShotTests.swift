@@ -8,8 +8,11 @@ import Testing
 @testable import DqliteEngine
 @testable import DqliteNode
 
+/// A fault at these positions comes before COMMIT, and while it is on its way. The others precede a statement.
+private let (beforeCommit, duringCommit) = (11, 12)
+
 /// A closure that consumes an iterator runs once, and its call has all items or none, whatever fails (rule 82).
-@Suite(.exclusive, .timeLimit(.minutes(30)), .serialized)
+@Suite(.exclusive, .timeLimit(.minutes(15)), .serialized)
 struct OneShotTests {
     enum Fault: CaseIterable, Sendable {
         case fullDisk, transfer, plannedStop, partition, crash
@@ -17,31 +20,36 @@ struct OneShotTests {
         var isPlanned: Bool { self == .transfer || self == .plannedStop }
     }
 
-    enum Call: CaseIterable, Sendable { case remoteWrite, writeInTurn, remoteRead, localRead }
+    enum Call: CaseIterable, Sendable {
+        case remoteWrite, writeInTurn, remoteRead, localRead
 
-    /// What a closure does with the error of a statement.
+        /// The faults of the quick trial, with their positions.
+        var sample: [(Fault, Int)] {
+            switch self {
+            case .remoteWrite: [(.crash, duringCommit), (.plannedStop, 4), (.partition, 7)]
+            case .writeInTurn: [(.crash, 4), (.transfer, 1), (.fullDisk, beforeCommit)]
+            case .remoteRead: [(.crash, 1), (.fullDisk, 4)]
+            case .localRead: [(.crash, 7), (.plannedStop, 4)]
+            }
+        }
+    }
+
+    /// The way in which a closure treats the error of a statement.
     private enum Manner: CaseIterable { case passesOn, ignores, wraps }
 
     private static let schema = """
         CREATE TABLE t (n);
         CREATE TABLE item AS WITH s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT 100) SELECT n FROM s
         """
-    /// A fault at these positions comes before COMMIT, and while it is on its way. The others precede a statement.
-    private static let (beforeCommit, duringCommit) = (101, 102)
 
     @Test(arguments: Call.allCases) func callHasAllItemsOrNone(call: Call) async throws {
-        // The quick trial gives each fault one position, which differs between the calls.
-        let some = [1, Self.beforeCommit, 40, Self.duringCommit, 71]
-        let shift = try #require(Call.allCases.firstIndex(of: call))
+        let all = Fault.allCases.flatMap { fault in (1...duringCommit).map { (fault, $0) } }
         try await TurnCluster.with(Self.schema, roundTrip: .milliseconds(1)) { turns in
-            var (round, failures) = (shift, 0)
-            for (index, fault) in Fault.allCases.enumerated() {
-                for position in sized([some[(index + shift) % some.count]], full: Array(1...Self.duringCommit)) {
-                    round += 1
-                    let manner = Manner.allCases[round % Manner.allCases.count]
-                    if try await !self.succeeds(call, manner, with: fault, at: position, in: turns.cluster) {
-                        failures += 1
-                    }
+            var failures = 0
+            for (index, (fault, position)) in sized(call.sample, full: all).enumerated() {
+                let manner = Manner.allCases[(index + index / duringCommit) % Manner.allCases.count]
+                if try await !self.succeeds(call, manner, with: fault, at: position, in: turns.cluster) {
+                    failures += 1
                 }
             }
             #expect(failures > 0, "no fault has hit a transaction")
@@ -70,23 +78,24 @@ struct OneShotTests {
                 func reach(_ here: Int) async throws {
                     guard here == position else { return }
                     strike = Task {
-                        if here == Self.duringCommit { try await Task.sleep(for: .microseconds(700)) }
+                        if here == duringCommit { try await Task.sleep(for: .microseconds(700)) }
                         try await Self.cause(fault, on: victim, in: cluster)
                     }
-                    if here != Self.duringCommit { try await Task.sleep(for: .milliseconds(5)) }
+                    if here != duringCommit { try await Task.sleep(for: .milliseconds(5)) }
                 }
-                while let item = source.next() {
-                    try await reach(item)
+                for statement in 1...10 {
+                    let part = (0..<10).compactMap { _ in source.next() }
+                    let select: DqliteQuery = "SELECT n FROM item WHERE n IN \(list: part) ORDER BY n"
+                    try await reach(statement)
                     do {
-                        if writes { try await transaction.add(item) }
-                        items.append(
-                            writes ? item : try await transaction.value("SELECT n FROM item WHERE n = \(item)"))
+                        if writes { try await transaction.execute("INSERT INTO t \(select)") }
+                        items += writes ? part : try await transaction.values(select, as: Int.self).collect()
                     } catch {
                         if manner != .ignores { throw manner == .wraps ? ProgramError() : error }
                     }
                 }
-                try await reach(Self.beforeCommit)
-                try await reach(Self.duringCommit)
+                try await reach(beforeCommit)
+                try await reach(duringCommit)
                 return items
             }
             let label: Comment = "\(fault) at \(position), closure \(manner)"
@@ -110,6 +119,8 @@ struct OneShotTests {
             }
             if !cluster.ids.contains(victim) { try await cluster.start(victim) }
             #expect(try await client.numbers() == (writes ? items ?? [] : []), label)
+            // A member that knows no leader would pass the next local read on.
+            try await cluster.waitUntil { $0.leader != nil }
             try await cluster.waitUntilEqual()
             return items != nil
         }

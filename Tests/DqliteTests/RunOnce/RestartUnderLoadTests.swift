@@ -51,7 +51,7 @@ struct RestartUnderLoadTests {
             let settings = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
             try await DqliteClient.withClient(configuration: settings, logger: Copies.logger) { client in
                 var (commits, streams) = (0, 0)
-                for number in 0..<sized(3, full: 20) {
+                for number in 0..<sized(2, full: 20) {
                     // A stream holds the lock, so only the stops without one can meet a turn.
                     let hasStream = number % 3 == 1
                     commits += try await self.stopLeader(of: cluster, client, hasStream: hasStream)

@@ -152,7 +152,7 @@ struct RunOnceTests {
 
     /// One request can check 10,000 reads.
     @Test(arguments: sampled([10_001, 1])) func optimisticConflictIsATemporaryError(reads: Int) async throws {
-        try await Route.ownNode.with { client, witness in
+        try await Route.socket.with { client, witness in
             for conflicts in [true, false] {
                 var (source, runs) = ((1...100).makeIterator(), 0)
                 do {
