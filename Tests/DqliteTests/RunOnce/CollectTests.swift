@@ -40,7 +40,8 @@ struct CollectTests {
             victim.withLock { $0.take() }?()
             return 0
         }
-        try await TurnCluster.with("CREATE TABLE t (n)", configure: { $0.node.functions = [crash] }) { turns in
+        let configure: @Sendable (inout DqliteConfiguration) -> Void = { $0.node.functions = [crash] }
+        try await TurnCluster.with("CREATE TABLE t (n)", configure: configure) { turns in
             let (cluster, reader) = (turns.cluster, turns.followerIDs[0])
             var settings = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
             settings.preferredReader = cluster.addresses[Int(reader) - 1]
