@@ -116,7 +116,7 @@ struct SessionAdministrationTests {
             (configuration.connection.encoding, configuration.callTimeout) = (encoding, .seconds(100))
             try await DqliteClient.withClient(configuration: configuration, logger: Self.quiet) { client in
                 var runs = 0
-                try await client.withTransaction(retry: .ifNotCommitted) { transaction in
+                try await client.withTransaction(repeatable: true) { transaction in
                     runs += 1
                     try await transaction.execute("INSERT INTO t VALUES (\(runs))")
                     if runs == 1 { try await cluster.endSession(cluster.session { $0.holdsWriteLock }.id) }
