@@ -1357,6 +1357,51 @@ void   dqlite__raise_version_request__free_unpacked
   assert(message->base.descriptor == &dqlite__raise_version_request__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__resume_cluster_request__init
+                     (Dqlite__ResumeClusterRequest         *message)
+{
+  static const Dqlite__ResumeClusterRequest init_value = DQLITE__RESUME_CLUSTER_REQUEST__INIT;
+  *message = init_value;
+}
+size_t dqlite__resume_cluster_request__get_packed_size
+                     (const Dqlite__ResumeClusterRequest *message)
+{
+  assert(message->base.descriptor == &dqlite__resume_cluster_request__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__resume_cluster_request__pack
+                     (const Dqlite__ResumeClusterRequest *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__resume_cluster_request__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__resume_cluster_request__pack_to_buffer
+                     (const Dqlite__ResumeClusterRequest *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__resume_cluster_request__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__ResumeClusterRequest *
+       dqlite__resume_cluster_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__ResumeClusterRequest *)
+     protobuf_c_message_unpack (&dqlite__resume_cluster_request__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__resume_cluster_request__free_unpacked
+                     (Dqlite__ResumeClusterRequest *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__resume_cluster_request__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__list_sessions_request__init
                      (Dqlite__ListSessionsRequest         *message)
 {
@@ -4906,6 +4951,24 @@ const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor =
   (ProtobufCMessageInit) dqlite__raise_version_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
+#define dqlite__resume_cluster_request__field_descriptors NULL
+#define dqlite__resume_cluster_request__field_indices_by_name NULL
+#define dqlite__resume_cluster_request__number_ranges NULL
+const ProtobufCMessageDescriptor dqlite__resume_cluster_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.ResumeClusterRequest",
+  "ResumeClusterRequest",
+  "Dqlite__ResumeClusterRequest",
+  "dqlite",
+  sizeof(Dqlite__ResumeClusterRequest),
+  0,
+  dqlite__resume_cluster_request__field_descriptors,
+  dqlite__resume_cluster_request__field_indices_by_name,
+  0,  dqlite__resume_cluster_request__number_ranges,
+  (ProtobufCMessageInit) dqlite__resume_cluster_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
 #define dqlite__list_sessions_request__field_descriptors NULL
 #define dqlite__list_sessions_request__field_indices_by_name NULL
 #define dqlite__list_sessions_request__number_ranges NULL
@@ -7416,7 +7479,7 @@ const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor =
   (ProtobufCMessageInit) dqlite__continuous_backup_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[12] =
+static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[13] =
 {
   {
     "server_id",
@@ -7562,10 +7625,23 @@ static const ProtobufCFieldDescriptor dqlite__member_report__field_descriptors[1
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "awaited",
+    20,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__MemberReport, awaited),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__member_report__field_indices_by_name[] = {
   1,   /* field[1] = address */
   4,   /* field[4] = automatic */
+  12,   /* field[12] = awaited */
   3,   /* field[3] = awaits_vote */
   10,   /* field[10] = connection_error */
   9,   /* field[9] = damaged */
@@ -7577,10 +7653,11 @@ static const unsigned dqlite__member_report__field_indices_by_name[] = {
   7,   /* field[7] = silence_ms */
   11,   /* field[11] = stall_ms */
 };
-static const ProtobufCIntRange dqlite__member_report__number_ranges[1 + 1] =
+static const ProtobufCIntRange dqlite__member_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 12 }
+  { 20, 12 },
+  { 0, 13 }
 };
 const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
 {
@@ -7590,10 +7667,10 @@ const ProtobufCMessageDescriptor dqlite__member_report__descriptor =
   "Dqlite__MemberReport",
   "dqlite",
   sizeof(Dqlite__MemberReport),
-  12,
+  13,
   dqlite__member_report__field_descriptors,
   dqlite__member_report__field_indices_by_name,
-  1,  dqlite__member_report__number_ranges,
+  2,  dqlite__member_report__number_ranges,
   (ProtobufCMessageInit) dqlite__member_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -277,7 +277,7 @@ void   dqlite__blocked_response__free_unpacked
   assert(message->base.descriptor == &dqlite__blocked_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[59] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
 {
   {
     "request_id",
@@ -892,6 +892,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[59] =
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "resume_cluster",
+    317,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__Request, body_case),
+    offsetof(Dqlite__Request, resume_cluster),
+    &dqlite__resume_cluster_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "sends_heartbeats",
     1000,
     PROTOBUF_C_LABEL_NONE,
@@ -989,7 +1001,7 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[59] =
   },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
-  55,   /* field[55] = accepts_early_response */
+  56,   /* field[56] = accepts_early_response */
   26,   /* field[26] = add */
   27,   /* field[27] = assign */
   43,   /* field[43] = atomic_batch */
@@ -1012,7 +1024,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   21,   /* field[21] = finalize */
   10,   /* field[10] = grant */
   16,   /* field[16] = heartbeat */
-  54,   /* field[54] = holds_snapshot */
+  55,   /* field[55] = holds_snapshot */
   12,   /* field[12] = in_transaction */
   24,   /* field[24] = interrupt */
   14,   /* field[14] = leader */
@@ -1033,19 +1045,20 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   0,   /* field[0] = request_id */
   40,   /* field[40] = resolve */
   41,   /* field[41] = resolve_rows */
+  51,   /* field[51] = resume_cluster */
   50,   /* field[50] = resume_session */
-  51,   /* field[51] = sends_heartbeats */
+  52,   /* field[52] = sends_heartbeats */
   1,   /* field[1] = session_id */
   35,   /* field[35] = status */
   2,   /* field[2] = timeout_ms */
   31,   /* field[31] = transfer */
   39,   /* field[39] = upload */
   36,   /* field[36] = verify */
-  53,   /* field[53] = wants_commit_index */
-  52,   /* field[52] = wants_declared_types */
-  57,   /* field[57] = wants_digest */
-  56,   /* field[56] = wants_end */
-  58,   /* field[58] = wants_session_state */
+  54,   /* field[54] = wants_commit_index */
+  53,   /* field[53] = wants_declared_types */
+  58,   /* field[58] = wants_digest */
+  57,   /* field[57] = wants_end */
+  59,   /* field[59] = wants_session_state */
   33,   /* field[33] = weight */
   3,   /* field[3] = window */
 };
@@ -1056,9 +1069,9 @@ static const ProtobufCIntRange dqlite__request__number_ranges[7 + 1] =
   { 18, 13 },
   { 20, 14 },
   { 300, 34 },
-  { 1000, 51 },
-  { 1005, 55 },
-  { 0, 59 }
+  { 1000, 52 },
+  { 1005, 56 },
+  { 0, 60 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1068,7 +1081,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  59,
+  60,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   7,  dqlite__request__number_ranges,

@@ -1716,7 +1716,7 @@ const ProtobufCMessageDescriptor dqlite__timeout_now__descriptor =
   (ProtobufCMessageInit) dqlite__timeout_now__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[7] =
 {
   {
     "round",
@@ -1778,18 +1778,44 @@ static const ProtobufCFieldDescriptor dqlite__round_mark__field_descriptors[5] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "pulse",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RoundMark, pulse),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "pulses",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__RoundMark, pulses),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__round_mark__field_indices_by_name[] = {
   4,   /* field[4] = directories */
   3,   /* field[3] = flags */
   2,   /* field[2] = previous_checksum */
   1,   /* field[1] = promise */
+  5,   /* field[5] = pulse */
+  6,   /* field[6] = pulses */
   0,   /* field[0] = round */
 };
 static const ProtobufCIntRange dqlite__round_mark__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__round_mark__descriptor =
 {
@@ -1799,7 +1825,7 @@ const ProtobufCMessageDescriptor dqlite__round_mark__descriptor =
   "Dqlite__RoundMark",
   "dqlite",
   sizeof(Dqlite__RoundMark),
-  5,
+  7,
   dqlite__round_mark__field_descriptors,
   dqlite__round_mark__field_indices_by_name,
   1,  dqlite__round_mark__number_ranges,
@@ -2165,7 +2191,7 @@ const ProtobufCMessageDescriptor dqlite__peer_proof__descriptor =
   (ProtobufCMessageInit) dqlite__peer_proof__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_begin__field_descriptors[6] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_begin__field_descriptors[7] =
 {
   {
     "term",
@@ -2239,6 +2265,18 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_begin__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "terms",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SnapshotBegin, terms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__snapshot_begin__field_indices_by_name[] = {
   5,   /* field[5] = configuration */
@@ -2247,11 +2285,12 @@ static const unsigned dqlite__snapshot_begin__field_indices_by_name[] = {
   2,   /* field[2] = last_term */
   3,   /* field[3] = size */
   0,   /* field[0] = term */
+  6,   /* field[6] = terms */
 };
 static const ProtobufCIntRange dqlite__snapshot_begin__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_begin__descriptor =
 {
@@ -2261,7 +2300,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_begin__descriptor =
   "Dqlite__SnapshotBegin",
   "dqlite",
   sizeof(Dqlite__SnapshotBegin),
-  6,
+  7,
   dqlite__snapshot_begin__field_descriptors,
   dqlite__snapshot_begin__field_indices_by_name,
   1,  dqlite__snapshot_begin__number_ranges,

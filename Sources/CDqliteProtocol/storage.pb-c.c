@@ -502,6 +502,51 @@ void   dqlite__log_manifest__free_unpacked
   assert(message->base.descriptor == &dqlite__log_manifest__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__witness_record__init
+                     (Dqlite__WitnessRecord         *message)
+{
+  static const Dqlite__WitnessRecord init_value = DQLITE__WITNESS_RECORD__INIT;
+  *message = init_value;
+}
+size_t dqlite__witness_record__get_packed_size
+                     (const Dqlite__WitnessRecord *message)
+{
+  assert(message->base.descriptor == &dqlite__witness_record__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__witness_record__pack
+                     (const Dqlite__WitnessRecord *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__witness_record__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__witness_record__pack_to_buffer
+                     (const Dqlite__WitnessRecord *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__witness_record__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__WitnessRecord *
+       dqlite__witness_record__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__WitnessRecord *)
+     protobuf_c_message_unpack (&dqlite__witness_record__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__witness_record__free_unpacked
+                     (Dqlite__WitnessRecord *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__witness_record__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__node_identity__init
                      (Dqlite__NodeIdentity         *message)
 {
@@ -1527,6 +1572,200 @@ const ProtobufCMessageDescriptor dqlite__log_manifest__descriptor =
   dqlite__log_manifest__field_indices_by_name,
   1,  dqlite__log_manifest__number_ranges,
   (ProtobufCMessageInit) dqlite__log_manifest__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__witness_record__field_descriptors[13] =
+{
+  {
+    "magic",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, magic),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "format",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, format),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "checksum",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT32,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, checksum),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "version",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_created",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, cluster_created),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_number",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, cluster_number),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "directory_id",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_FIXED64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, directory_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "pulse",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, pulse),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "needs_witness",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, needs_witness),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "commit_index",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, commit_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "directories",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, directories),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "pulses",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, pulses),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "terms",
+    13,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WitnessRecord, terms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__witness_record__field_indices_by_name[] = {
+  2,   /* field[2] = checksum */
+  4,   /* field[4] = cluster_created */
+  5,   /* field[5] = cluster_number */
+  9,   /* field[9] = commit_index */
+  10,   /* field[10] = directories */
+  6,   /* field[6] = directory_id */
+  1,   /* field[1] = format */
+  0,   /* field[0] = magic */
+  8,   /* field[8] = needs_witness */
+  7,   /* field[7] = pulse */
+  11,   /* field[11] = pulses */
+  12,   /* field[12] = terms */
+  3,   /* field[3] = version */
+};
+static const ProtobufCIntRange dqlite__witness_record__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 13 }
+};
+const ProtobufCMessageDescriptor dqlite__witness_record__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.WitnessRecord",
+  "WitnessRecord",
+  "Dqlite__WitnessRecord",
+  "dqlite",
+  sizeof(Dqlite__WitnessRecord),
+  13,
+  dqlite__witness_record__field_descriptors,
+  dqlite__witness_record__field_indices_by_name,
+  1,  dqlite__witness_record__number_ranges,
+  (ProtobufCMessageInit) dqlite__witness_record__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__node_identity__field_descriptors[10] =

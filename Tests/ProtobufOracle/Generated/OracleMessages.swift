@@ -418,4 +418,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("ResumeSessionRequest", Dqlite_ResumeSessionRequest.self) {
         UnsafeMutableRawPointer(dqlite__resume_session_request__unpack(nil, $0, $1))
     },
+    OracleMessage("ResumeClusterRequest", Dqlite_ResumeClusterRequest.self) {
+        UnsafeMutableRawPointer(dqlite__resume_cluster_request__unpack(nil, $0, $1))
+    },
+    OracleMessage("WitnessRecord", Dqlite_WitnessRecord.self) {
+        UnsafeMutableRawPointer(dqlite__witness_record__unpack(nil, $0, $1))
+    },
 ]

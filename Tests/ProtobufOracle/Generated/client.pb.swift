@@ -606,6 +606,16 @@ public nonisolated struct Dqlite_RaiseVersionRequest: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_ResumeClusterRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_ListSessionsRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -1440,6 +1450,8 @@ public nonisolated struct Dqlite_MemberReport: Sendable {
   public var connectionError: String = String()
 
   public var stallMs: UInt64 = 0
+
+  public var awaited: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2711,6 +2723,25 @@ nonisolated extension Dqlite_RaiseVersionRequest: SwiftProtobuf.Message, SwiftPr
   }
 
   public static func ==(lhs: Dqlite_RaiseVersionRequest, rhs: Dqlite_RaiseVersionRequest) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_ResumeClusterRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ResumeClusterRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_ResumeClusterRequest, rhs: Dqlite_ResumeClusterRequest) -> Bool {
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4383,7 +4414,7 @@ nonisolated extension Dqlite_ContinuousBackupReport: SwiftProtobuf.Message, Swif
 
 nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".MemberReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{1}role\0\u{3}awaits_vote\0\u{1}automatic\0\u{1}follows\0\u{1}lag\0\u{3}silence_ms\0\u{3}needs_snapshot\0\u{1}damaged\0\u{3}connection_error\0\u{3}stall_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{1}role\0\u{3}awaits_vote\0\u{1}automatic\0\u{1}follows\0\u{1}lag\0\u{3}silence_ms\0\u{3}needs_snapshot\0\u{1}damaged\0\u{3}connection_error\0\u{3}stall_ms\0\u{2}\u{8}awaited\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4403,6 +4434,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
       case 10: try { try decoder.decodeSingularBoolField(value: &self.damaged) }()
       case 11: try { try decoder.decodeSingularStringField(value: &self.connectionError) }()
       case 12: try { try decoder.decodeSingularUInt64Field(value: &self.stallMs) }()
+      case 20: try { try decoder.decodeSingularBoolField(value: &self.awaited) }()
       default: break
       }
     }
@@ -4445,6 +4477,9 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
     if self.stallMs != 0 {
       try visitor.visitSingularUInt64Field(value: self.stallMs, fieldNumber: 12)
     }
+    if self.awaited != false {
+      try visitor.visitSingularBoolField(value: self.awaited, fieldNumber: 20)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4461,6 +4496,7 @@ nonisolated extension Dqlite_MemberReport: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.damaged != rhs.damaged {return false}
     if lhs.connectionError != rhs.connectionError {return false}
     if lhs.stallMs != rhs.stallMs {return false}
+    if lhs.awaited != rhs.awaited {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -487,6 +487,14 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._body = .resumeSession(newValue)}
   }
 
+  public var resumeCluster: Dqlite_ResumeClusterRequest {
+    get {
+      if case .resumeCluster(let v)? = _storage._body {return v}
+      return Dqlite_ResumeClusterRequest()
+    }
+    set {_uniqueStorage()._body = .resumeCluster(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Body: Equatable, Sendable {
@@ -530,6 +538,7 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     case beginTurn(Dqlite_BeginTurnRequest)
     case replay(Dqlite_ReplayRequest)
     case resumeSession(Dqlite_ResumeSessionRequest)
+    case resumeCluster(Dqlite_ResumeClusterRequest)
 
   }
 
@@ -808,7 +817,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{4}\u{2}in_transaction\0\u{2}\u{4}database\0\u{2}\u{2}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}E\u{4}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{4}l\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{4}\u{2}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{c}\u{d}\u{1}\u{c}\u{13}\u{1}\u{c}T\u{4}\u{18}\u{c}l\u{f}\u{1}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{4}\u{2}in_transaction\0\u{2}\u{4}database\0\u{2}\u{2}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}E\u{4}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{3}resume_cluster\0\u{4}k\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{4}\u{2}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{c}\u{d}\u{1}\u{c}\u{13}\u{1}\u{c}T\u{4}\u{18}\u{c}l\u{f}\u{1}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -1410,6 +1419,19 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
             _storage._body = .resumeSession(v)
           }
         }()
+        case 317: try {
+          var v: Dqlite_ResumeClusterRequest?
+          var hadOneofValue = false
+          if let current = _storage._body {
+            hadOneofValue = true
+            if case .resumeCluster(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._body = .resumeCluster(v)
+          }
+        }()
         case 1000: try { try decoder.decodeSingularBoolField(value: &_storage._sendsHeartbeats) }()
         case 1001: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDeclaredTypes) }()
         case 1002: try { try decoder.decodeSingularBoolField(value: &_storage._wantsCommitIndex) }()
@@ -1626,6 +1648,10 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case .resumeSession?: try {
         guard case .resumeSession(let v)? = _storage._body else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 316)
+      }()
+      case .resumeCluster?: try {
+        guard case .resumeCluster(let v)? = _storage._body else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 317)
       }()
       default: break
       }

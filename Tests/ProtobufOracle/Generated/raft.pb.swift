@@ -226,6 +226,10 @@ public nonisolated struct Dqlite_RoundMark: Sendable {
 
   public var directories: Data = Data()
 
+  public var pulse: UInt64 = 0
+
+  public var pulses: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -333,6 +337,8 @@ public nonisolated struct Dqlite_SnapshotBegin: Sendable {
   public var configurationIndex: UInt64 = 0
 
   public var configuration: Data = Data()
+
+  public var terms: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -844,7 +850,7 @@ nonisolated extension Dqlite_TimeoutNow: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RoundMark"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}round\0\u{1}promise\0\u{3}previous_checksum\0\u{1}flags\0\u{1}directories\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}round\0\u{1}promise\0\u{3}previous_checksum\0\u{1}flags\0\u{1}directories\0\u{1}pulse\0\u{1}pulses\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -857,6 +863,8 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.previousChecksum) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.flags) }()
       case 5: try { try decoder.decodeSingularBytesField(value: &self.directories) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.pulse) }()
+      case 7: try { try decoder.decodeSingularBytesField(value: &self.pulses) }()
       default: break
       }
     }
@@ -878,6 +886,12 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.directories.isEmpty {
       try visitor.visitSingularBytesField(value: self.directories, fieldNumber: 5)
     }
+    if self.pulse != 0 {
+      try visitor.visitSingularUInt64Field(value: self.pulse, fieldNumber: 6)
+    }
+    if !self.pulses.isEmpty {
+      try visitor.visitSingularBytesField(value: self.pulses, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -887,6 +901,8 @@ nonisolated extension Dqlite_RoundMark: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.previousChecksum != rhs.previousChecksum {return false}
     if lhs.flags != rhs.flags {return false}
     if lhs.directories != rhs.directories {return false}
+    if lhs.pulse != rhs.pulse {return false}
+    if lhs.pulses != rhs.pulses {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1109,7 +1125,7 @@ nonisolated extension Dqlite_PeerProof: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension Dqlite_SnapshotBegin: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotBegin"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}term\0\u{3}last_index\0\u{3}last_term\0\u{1}size\0\u{3}configuration_index\0\u{1}configuration\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}term\0\u{3}last_index\0\u{3}last_term\0\u{1}size\0\u{3}configuration_index\0\u{1}configuration\0\u{1}terms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1123,6 +1139,7 @@ nonisolated extension Dqlite_SnapshotBegin: SwiftProtobuf.Message, SwiftProtobuf
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.configurationIndex) }()
       case 6: try { try decoder.decodeSingularBytesField(value: &self.configuration) }()
+      case 7: try { try decoder.decodeSingularBytesField(value: &self.terms) }()
       default: break
       }
     }
@@ -1147,6 +1164,9 @@ nonisolated extension Dqlite_SnapshotBegin: SwiftProtobuf.Message, SwiftProtobuf
     if !self.configuration.isEmpty {
       try visitor.visitSingularBytesField(value: self.configuration, fieldNumber: 6)
     }
+    if !self.terms.isEmpty {
+      try visitor.visitSingularBytesField(value: self.terms, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1157,6 +1177,7 @@ nonisolated extension Dqlite_SnapshotBegin: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.size != rhs.size {return false}
     if lhs.configurationIndex != rhs.configurationIndex {return false}
     if lhs.configuration != rhs.configuration {return false}
+    if lhs.terms != rhs.terms {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -273,6 +273,42 @@ public nonisolated struct Dqlite_LogManifest: Sendable {
   public init() {}
 }
 
+public nonisolated struct Dqlite_WitnessRecord: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var magic: UInt64 = 0
+
+  public var format: UInt32 = 0
+
+  public var checksum: UInt32 = 0
+
+  public var version: UInt64 = 0
+
+  public var clusterCreated: UInt64 = 0
+
+  public var clusterNumber: UInt64 = 0
+
+  public var directoryID: UInt64 = 0
+
+  public var pulse: UInt64 = 0
+
+  public var needsWitness: Bool = false
+
+  public var commitIndex: UInt64 = 0
+
+  public var directories: Data = Data()
+
+  public var pulses: Data = Data()
+
+  public var terms: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Dqlite_NodeIdentity: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -857,6 +893,96 @@ nonisolated extension Dqlite_LogManifest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.term != rhs.term {return false}
     if lhs.votedFor != rhs.votedFor {return false}
     if lhs.sizes != rhs.sizes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_WitnessRecord: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".WitnessRecord"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}magic\0\u{1}format\0\u{1}checksum\0\u{1}version\0\u{3}cluster_created\0\u{3}cluster_number\0\u{3}directory_id\0\u{1}pulse\0\u{3}needs_witness\0\u{3}commit_index\0\u{1}directories\0\u{1}pulses\0\u{1}terms\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.magic) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.format) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.checksum) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.clusterCreated) }()
+      case 6: try { try decoder.decodeSingularFixed64Field(value: &self.clusterNumber) }()
+      case 7: try { try decoder.decodeSingularFixed64Field(value: &self.directoryID) }()
+      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.pulse) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.needsWitness) }()
+      case 10: try { try decoder.decodeSingularUInt64Field(value: &self.commitIndex) }()
+      case 11: try { try decoder.decodeSingularBytesField(value: &self.directories) }()
+      case 12: try { try decoder.decodeSingularBytesField(value: &self.pulses) }()
+      case 13: try { try decoder.decodeSingularBytesField(value: &self.terms) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.magic != 0 {
+      try visitor.visitSingularFixed64Field(value: self.magic, fieldNumber: 1)
+    }
+    if self.format != 0 {
+      try visitor.visitSingularUInt32Field(value: self.format, fieldNumber: 2)
+    }
+    if self.checksum != 0 {
+      try visitor.visitSingularUInt32Field(value: self.checksum, fieldNumber: 3)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 4)
+    }
+    if self.clusterCreated != 0 {
+      try visitor.visitSingularUInt64Field(value: self.clusterCreated, fieldNumber: 5)
+    }
+    if self.clusterNumber != 0 {
+      try visitor.visitSingularFixed64Field(value: self.clusterNumber, fieldNumber: 6)
+    }
+    if self.directoryID != 0 {
+      try visitor.visitSingularFixed64Field(value: self.directoryID, fieldNumber: 7)
+    }
+    if self.pulse != 0 {
+      try visitor.visitSingularUInt64Field(value: self.pulse, fieldNumber: 8)
+    }
+    if self.needsWitness != false {
+      try visitor.visitSingularBoolField(value: self.needsWitness, fieldNumber: 9)
+    }
+    if self.commitIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.commitIndex, fieldNumber: 10)
+    }
+    if !self.directories.isEmpty {
+      try visitor.visitSingularBytesField(value: self.directories, fieldNumber: 11)
+    }
+    if !self.pulses.isEmpty {
+      try visitor.visitSingularBytesField(value: self.pulses, fieldNumber: 12)
+    }
+    if !self.terms.isEmpty {
+      try visitor.visitSingularBytesField(value: self.terms, fieldNumber: 13)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_WitnessRecord, rhs: Dqlite_WitnessRecord) -> Bool {
+    if lhs.magic != rhs.magic {return false}
+    if lhs.format != rhs.format {return false}
+    if lhs.checksum != rhs.checksum {return false}
+    if lhs.version != rhs.version {return false}
+    if lhs.clusterCreated != rhs.clusterCreated {return false}
+    if lhs.clusterNumber != rhs.clusterNumber {return false}
+    if lhs.directoryID != rhs.directoryID {return false}
+    if lhs.pulse != rhs.pulse {return false}
+    if lhs.needsWitness != rhs.needsWitness {return false}
+    if lhs.commitIndex != rhs.commitIndex {return false}
+    if lhs.directories != rhs.directories {return false}
+    if lhs.pulses != rhs.pulses {return false}
+    if lhs.terms != rhs.terms {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -46,6 +46,7 @@ typedef struct Dqlite__StatusRequest Dqlite__StatusRequest;
 typedef struct Dqlite__VerifyRequest Dqlite__VerifyRequest;
 typedef struct Dqlite__ListDatabasesRequest Dqlite__ListDatabasesRequest;
 typedef struct Dqlite__RaiseVersionRequest Dqlite__RaiseVersionRequest;
+typedef struct Dqlite__ResumeClusterRequest Dqlite__ResumeClusterRequest;
 typedef struct Dqlite__ListSessionsRequest Dqlite__ListSessionsRequest;
 typedef struct Dqlite__ListCostsRequest Dqlite__ListCostsRequest;
 typedef struct Dqlite__EndSessionRequest Dqlite__EndSessionRequest;
@@ -831,6 +832,19 @@ struct  Dqlite__RaiseVersionRequest
 };
 #define DQLITE__RAISE_VERSION_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__raise_version_request__descriptor) \
+     }
+
+
+/*
+ * Asks a voter that waits for absent voters to continue with those that respond. Writes that only the absent ones have
+ * are lost. The request fails if no majority responds, and has no effect on a node that waits for nobody.
+ */
+struct  Dqlite__ResumeClusterRequest
+{
+  ProtobufCMessage base;
+};
+#define DQLITE__RESUME_CLUSTER_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__resume_cluster_request__descriptor) \
      }
 
 
@@ -1848,10 +1862,14 @@ struct  Dqlite__MemberReport
    * time in which entries or a snapshot are on their way to it does not count.
    */
   uint64_t stall_ms;
+  /*
+   * Whether the reporting node does not vote until this member responds, because the member may have newer data.
+   */
+  protobuf_c_boolean awaited;
 };
 #define DQLITE__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__member_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0 }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__SERVER_ROLE__SERVER_ROLE_VOTER, 0, 0, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0 }
 
 
 /*
@@ -2744,6 +2762,25 @@ Dqlite__RaiseVersionRequest *
                       const uint8_t       *data);
 void   dqlite__raise_version_request__free_unpacked
                      (Dqlite__RaiseVersionRequest *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__ResumeClusterRequest methods */
+void   dqlite__resume_cluster_request__init
+                     (Dqlite__ResumeClusterRequest         *message);
+size_t dqlite__resume_cluster_request__get_packed_size
+                     (const Dqlite__ResumeClusterRequest   *message);
+size_t dqlite__resume_cluster_request__pack
+                     (const Dqlite__ResumeClusterRequest   *message,
+                      uint8_t             *out);
+size_t dqlite__resume_cluster_request__pack_to_buffer
+                     (const Dqlite__ResumeClusterRequest   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__ResumeClusterRequest *
+       dqlite__resume_cluster_request__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__resume_cluster_request__free_unpacked
+                     (Dqlite__ResumeClusterRequest *message,
                       ProtobufCAllocator *allocator);
 /* Dqlite__ListSessionsRequest methods */
 void   dqlite__list_sessions_request__init
@@ -3692,6 +3729,9 @@ typedef void (*Dqlite__ListDatabasesRequest_Closure)
 typedef void (*Dqlite__RaiseVersionRequest_Closure)
                  (const Dqlite__RaiseVersionRequest *message,
                   void *closure_data);
+typedef void (*Dqlite__ResumeClusterRequest_Closure)
+                 (const Dqlite__ResumeClusterRequest *message,
+                  void *closure_data);
 typedef void (*Dqlite__ListSessionsRequest_Closure)
                  (const Dqlite__ListSessionsRequest *message,
                   void *closure_data);
@@ -3866,6 +3906,7 @@ extern const ProtobufCMessageDescriptor dqlite__status_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__verify_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_databases_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__raise_version_request__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__resume_cluster_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_sessions_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__list_costs_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__end_session_request__descriptor;

@@ -94,7 +94,8 @@ typedef enum {
   DQLITE__REQUEST__BODY_LIST_COSTS = 313,
   DQLITE__REQUEST__BODY_BEGIN_TURN = 314,
   DQLITE__REQUEST__BODY_REPLAY = 315,
-  DQLITE__REQUEST__BODY_RESUME_SESSION = 316
+  DQLITE__REQUEST__BODY_RESUME_SESSION = 316,
+  DQLITE__REQUEST__BODY_RESUME_CLUSTER = 317
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__REQUEST__BODY__CASE)
 } Dqlite__Request__BodyCase;
 
@@ -245,6 +246,7 @@ struct  Dqlite__Request
     Dqlite__BeginTurnRequest *begin_turn;
     Dqlite__ReplayRequest *replay;
     Dqlite__ResumeSessionRequest *resume_session;
+    Dqlite__ResumeClusterRequest *resume_cluster;
   };
 };
 #define DQLITE__REQUEST__INIT \

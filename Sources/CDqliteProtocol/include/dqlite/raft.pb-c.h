@@ -264,7 +264,7 @@ struct  Dqlite__TimeoutNow
  * Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
  * message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
  * the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark
- * of a RequestVote or a RequestVoteResult contains only `flags` and `directories`.
+ * of a RequestVote or a RequestVoteResult contains only `flags` and the fields after it.
  */
 struct  Dqlite__RoundMark
 {
@@ -296,7 +296,9 @@ struct  Dqlite__RoundMark
    * the growth of an entry before it acknowledges the entry. The second size then excludes that growth, and includes
    * what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that
    * space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and is receiving a message
-   * with further ones.
+   * with further ones. Bit 9 means that `pulse` and `pulses` are set, bit 10 that the sender is a voter in its own
+   * configuration, and bit 11 that it is stopping, and asks the leader for two pulses. For AppendEntries, bit 12 means
+   * that the stopping receiver need not wait any longer.
    */
   uint64_t flags;
   /*
@@ -306,10 +308,19 @@ struct  Dqlite__RoundMark
    * was durable in it.
    */
   ProtobufCBinaryData directories;
+  /*
+   * The pulse that is durable in the sender's directory. The leader raises this counter every 15 seconds.
+   */
+  uint64_t pulse;
+  /*
+   * One little-endian word for each state in `directories`: a pulse that was durable in that directory. A state with a
+   * higher pulse is the later one, whatever its term and its index are.
+   */
+  ProtobufCBinaryData pulses;
 };
 #define DQLITE__ROUND_MARK__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__round_mark__descriptor) \
-    , 0, 0, 0, 0, {0,NULL} }
+    , 0, 0, 0, 0, {0,NULL}, 0, {0,NULL} }
 
 
 /*
@@ -484,10 +495,15 @@ struct  Dqlite__SnapshotBegin
    * The cluster configuration: a ClusterConfiguration in the dqlite encoding.
    */
   ProtobufCBinaryData configuration;
+  /*
+   * The terms of the sender's committed entries, as in WitnessRecord. A receiver whose last committed entry has another
+   * term there stops, and keeps its data.
+   */
+  ProtobufCBinaryData terms;
 };
 #define DQLITE__SNAPSHOT_BEGIN__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__snapshot_begin__descriptor) \
-    , 0, 0, 0, 0, 0, {0,NULL} }
+    , 0, 0, 0, 0, 0, {0,NULL}, {0,NULL} }
 
 
 /*

@@ -26,6 +26,7 @@ typedef struct Dqlite__ConfigurationRecord Dqlite__ConfigurationRecord;
 typedef struct Dqlite__CutRecord Dqlite__CutRecord;
 typedef struct Dqlite__TermAndVote Dqlite__TermAndVote;
 typedef struct Dqlite__LogManifest Dqlite__LogManifest;
+typedef struct Dqlite__WitnessRecord Dqlite__WitnessRecord;
 typedef struct Dqlite__NodeIdentity Dqlite__NodeIdentity;
 typedef struct Dqlite__MoveRecord Dqlite__MoveRecord;
 typedef struct Dqlite__InstallationRecord Dqlite__InstallationRecord;
@@ -395,6 +396,75 @@ struct  Dqlite__LogManifest
 
 
 /*
+ * What a node knows about its own directory and those of the other members, so that a directory that was restored from
+ * an old copy loses no write. The node stores it like TermAndVote, in two files of 4096 bytes. It is void in another
+ * cluster or directory. Release 0.9.0 ignores these files.
+ */
+struct  Dqlite__WitnessRecord
+{
+  ProtobufCMessage base;
+  /*
+   * The characters "dqlitwit".
+   */
+  uint64_t magic;
+  /*
+   * Format of the file.
+   */
+  uint32_t format;
+  /*
+   * Checksum of the record, computed with zeros in this field.
+   */
+  uint32_t checksum;
+  /*
+   * Version of the file. It increases by one with each write.
+   */
+  uint64_t version;
+  /*
+   * When the node's cluster was created, in milliseconds since 1970.
+   */
+  uint64_t cluster_created;
+  /*
+   * Random number that identifies the cluster.
+   */
+  uint64_t cluster_number;
+  /*
+   * Random number that identifies the directory.
+   */
+  uint64_t directory_id;
+  /*
+   * The node's pulse: see RoundMark.
+   */
+  uint64_t pulse;
+  /*
+   * Whether the node votes after a start only when it has heard a voter whose pulse is at least its own minus one.
+   * False while it works with a leader or a voter that has no pulse.
+   */
+  protobuf_c_boolean needs_witness;
+  /*
+   * Index of a committed entry that is durable in the log.
+   */
+  uint64_t commit_index;
+  /*
+   * The latest known states of up to 64 directories, as in RoundMark.
+   */
+  ProtobufCBinaryData directories;
+  /*
+   * Their pulses, as in RoundMark.
+   */
+  ProtobufCBinaryData pulses;
+  /*
+   * Two little-endian words for each of the last 32 terms with committed entries, beginning with the oldest: an index
+   * and the term. All entries from that index to the next one have the term. The list has no gaps, but its first index
+   * may be in the middle of a term.
+   */
+  ProtobufCBinaryData terms;
+};
+#define DQLITE__WITNESS_RECORD__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__witness_record__descriptor) \
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, {0,NULL}, {0,NULL}, {0,NULL} }
+
+
+/*
  * The identity of a node. This file marks a directory as the data directory of that node. The node writes the complete
  * file under another name and then renames it.
  */
@@ -753,6 +823,25 @@ Dqlite__LogManifest *
 void   dqlite__log_manifest__free_unpacked
                      (Dqlite__LogManifest *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__WitnessRecord methods */
+void   dqlite__witness_record__init
+                     (Dqlite__WitnessRecord         *message);
+size_t dqlite__witness_record__get_packed_size
+                     (const Dqlite__WitnessRecord   *message);
+size_t dqlite__witness_record__pack
+                     (const Dqlite__WitnessRecord   *message,
+                      uint8_t             *out);
+size_t dqlite__witness_record__pack_to_buffer
+                     (const Dqlite__WitnessRecord   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__WitnessRecord *
+       dqlite__witness_record__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__witness_record__free_unpacked
+                     (Dqlite__WitnessRecord *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__NodeIdentity methods */
 void   dqlite__node_identity__init
                      (Dqlite__NodeIdentity         *message);
@@ -864,6 +953,9 @@ typedef void (*Dqlite__TermAndVote_Closure)
 typedef void (*Dqlite__LogManifest_Closure)
                  (const Dqlite__LogManifest *message,
                   void *closure_data);
+typedef void (*Dqlite__WitnessRecord_Closure)
+                 (const Dqlite__WitnessRecord *message,
+                  void *closure_data);
 typedef void (*Dqlite__NodeIdentity_Closure)
                  (const Dqlite__NodeIdentity *message,
                   void *closure_data);
@@ -894,6 +986,7 @@ extern const ProtobufCMessageDescriptor dqlite__configuration_record__descriptor
 extern const ProtobufCMessageDescriptor dqlite__cut_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__term_and_vote__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__log_manifest__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__witness_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_identity__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__move_record__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__installation_record__descriptor;

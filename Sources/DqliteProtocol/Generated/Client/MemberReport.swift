@@ -29,6 +29,8 @@ public struct MemberReport: Hashable, Sendable {
     /// Milliseconds for which the member has responded and has lacked a committed entry, without storing any entry. The
     /// time in which entries or a snapshot are on their way to it does not count.
     public var stallMilliseconds: UInt64
+    /// Whether the reporting node does not vote until this member responds, because the member may have newer data.
+    public var awaited: Bool
 
     @inlinable
     public init(
@@ -43,7 +45,8 @@ public struct MemberReport: Hashable, Sendable {
         needsSnapshot: Bool = false,
         damaged: Bool = false,
         connectionError: String = "",
-        stallMilliseconds: UInt64 = 0
+        stallMilliseconds: UInt64 = 0,
+        awaited: Bool = false
     ) {
         self.serverID = serverID
         self.address = address
@@ -57,6 +60,7 @@ public struct MemberReport: Hashable, Sendable {
         self.damaged = damaged
         self.connectionError = connectionError
         self.stallMilliseconds = stallMilliseconds
+        self.awaited = awaited
     }
 }
 
@@ -82,6 +86,7 @@ extension MemberReport: ProtobufMessage {
         if self.damaged { size &+= 2 }
         if !self.connectionError.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.connectionError.utf8.count) }
         if self.stallMilliseconds != 0 { size &+= 1 &+ varintSize(self.stallMilliseconds) }
+        if self.awaited { size &+= 3 }
         return size
     }
 
@@ -101,6 +106,7 @@ extension MemberReport: ProtobufMessage {
         if self.damaged { writer.varint(1, key: ProtobufKey.damaged) }
         if !self.connectionError.isEmpty { writer.string(self.connectionError, key: ProtobufKey.connectionError) }
         if self.stallMilliseconds != 0 { writer.varint(self.stallMilliseconds, key: ProtobufKey.stallMilliseconds) }
+        if self.awaited { writer.varint(1, key: ProtobufKey.awaited) }
     }
 
     @inlinable
@@ -120,6 +126,7 @@ extension MemberReport: ProtobufMessage {
             case ProtobufKey.damaged: self.damaged = try reader.varint() != 0
             case ProtobufKey.connectionError: self.connectionError = try reader.string()
             case ProtobufKey.stallMilliseconds: self.stallMilliseconds = try reader.varint()
+            case ProtobufKey.awaited: self.awaited = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -141,5 +148,6 @@ extension MemberReport {
         @inlinable public static var damaged: UInt32 { 80 }
         @inlinable public static var connectionError: UInt32 { 90 }
         @inlinable public static var stallMilliseconds: UInt32 { 96 }
+        @inlinable public static var awaited: UInt32 { 160 }
     }
 }

@@ -117,6 +117,10 @@ public struct Request: Hashable, Sendable {
         /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
         /// values of a lost session. The node refuses this in session 0.
         indirect case resumeSession(ResumeSessionRequest)
+        /// Asks a voter that waits for absent voters to continue with those that respond. Writes that only the absent
+        /// ones have are lost. The request fails if no majority responds, and has no effect on a node that waits for
+        /// nobody.
+        case resumeCluster(ResumeClusterRequest)
     }
 
     /// ID of the request, chosen by the client. It must not be zero, and no other unfinished request on the connection
@@ -382,6 +386,7 @@ extension Request {
         @inlinable public static var beginTurn: UInt32 { 2514 }
         @inlinable public static var replay: UInt32 { 2522 }
         @inlinable public static var resumeSession: UInt32 { 2530 }
+        @inlinable public static var resumeCluster: UInt32 { 2538 }
     }
 }
 
@@ -429,6 +434,7 @@ extension Request.Body {
         case .beginTurn(let value): value
         case .replay(let value): value
         case .resumeSession(let value): value
+        case .resumeCluster(let value): value
         }
     }
 
@@ -475,6 +481,7 @@ extension Request.Body {
         case .beginTurn: (.read, nil)
         case .replay: (.read, nil)
         case .resumeSession: (.read, nil)
+        case .resumeCluster: (.administer, nil)
         }
     }
 
@@ -522,6 +529,7 @@ extension Request.Body {
         case .beginTurn(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .replay(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         case .resumeSession(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
+        case .resumeCluster(let value): 2 &+ lengthDelimitedSize(value.protobufEncodedSize)
         }
     }
 
@@ -569,6 +577,7 @@ extension Request.Body {
         case .beginTurn(let value): writer.message(value, key: Request.ProtobufKey.beginTurn)
         case .replay(let value): writer.message(value, key: Request.ProtobufKey.replay)
         case .resumeSession(let value): writer.message(value, key: Request.ProtobufKey.resumeSession)
+        case .resumeCluster(let value): writer.message(value, key: Request.ProtobufKey.resumeCluster)
         }
     }
 
@@ -697,6 +706,9 @@ extension Request.Body {
         case Request.ProtobufKey.resumeSession:
             let part: ResumeSessionRequest? = if case .resumeSession(let value)? = earlier { value } else { nil }
             self = .resumeSession(try reader.nestedMessage(after: part))
+        case Request.ProtobufKey.resumeCluster:
+            let part: ResumeClusterRequest? = if case .resumeCluster(let value)? = earlier { value } else { nil }
+            self = .resumeCluster(try reader.nestedMessage(after: part))
         default: return nil
         }
     }

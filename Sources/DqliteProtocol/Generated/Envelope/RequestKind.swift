@@ -82,6 +82,8 @@ public enum RequestKind: UInt32, MessageKind {
     case replay = 315
     /// ``ResumeSessionRequest``.
     case resumeSession = 316
+    /// ``ResumeClusterRequest``.
+    case resumeCluster = 317
 }
 
 extension RequestKind {
@@ -128,6 +130,7 @@ extension RequestKind {
         case .beginTurn: BeginTurnRequest.self
         case .replay: ReplayRequest.self
         case .resumeSession: ResumeSessionRequest.self
+        case .resumeCluster: ResumeClusterRequest.self
         }
     }
 }

@@ -5,7 +5,7 @@ public import DqliteWire
 /// Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
 /// message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
 /// the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark of
-/// a RequestVote or a RequestVoteResult contains only `flags` and `directories`.
+/// a RequestVote or a RequestVoteResult contains only `flags` and the fields after it.
 @usableFromInline package struct RoundMark: Hashable, Sendable {
     /// Number of the heartbeat round.
     public var round: UInt64
@@ -27,13 +27,20 @@ public import DqliteWire
     /// sender reserves the growth of an entry before it acknowledges the entry. The second size then excludes that
     /// growth, and includes what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting
     /// entries without that space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and
-    /// is receiving a message with further ones.
+    /// is receiving a message with further ones. Bit 9 means that `pulse` and `pulses` are set, bit 10 that the sender
+    /// is a voter in its own configuration, and bit 11 that it is stopping, and asks the leader for two pulses. For
+    /// AppendEntries, bit 12 means that the stopping receiver need not wait any longer.
     public var flags: UInt64
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the
     /// Raft ID of the member, the ID of its directory or zero, a term that was durable in it, and the index of a
     /// committed entry that was durable in it.
     public var directories: [UInt8]
+    /// The pulse that is durable in the sender's directory. The leader raises this counter every 15 seconds.
+    public var pulse: UInt64
+    /// One little-endian word for each state in `directories`: a pulse that was durable in that directory. A state with
+    /// a higher pulse is the later one, whatever its term and its index are.
+    public var pulses: [UInt8]
 
     @inlinable
     public init(
@@ -41,13 +48,17 @@ public import DqliteWire
         promise: UInt64 = 0,
         previousChecksum: UInt64 = 0,
         flags: UInt64 = 0,
-        directories: [UInt8] = []
+        directories: [UInt8] = [],
+        pulse: UInt64 = 0,
+        pulses: [UInt8] = []
     ) {
         self.round = round
         self.promise = promise
         self.previousChecksum = previousChecksum
         self.flags = flags
         self.directories = directories
+        self.pulse = pulse
+        self.pulses = pulses
     }
 }
 
@@ -62,8 +73,9 @@ extension RoundMark: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        var size = 56
+        var size = 72
         size &+= roundedUpToWord(self.directories.count)
+        size &+= roundedUpToWord(self.pulses.count)
         return size
     }
 
@@ -76,6 +88,8 @@ extension RoundMark: DqliteMessage {
         writer.word(self.previousChecksum)
         writer.word(self.flags)
         self.directories.withUnsafeBytes { writer.blob($0) }
+        writer.word(self.pulse)
+        self.pulses.withUnsafeBytes { writer.blob($0) }
         writer.closeLength(header)
     }
 
@@ -89,6 +103,8 @@ extension RoundMark: DqliteMessage {
         self.previousChecksum = header.isAtEnd ? 0 : try header.word()
         self.flags = header.isAtEnd ? 0 : try header.word()
         self.directories = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
+        self.pulse = header.isAtEnd ? 0 : try header.word()
+        self.pulses = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
     }
 }
 
@@ -103,6 +119,8 @@ extension RoundMark: ProtobufMessage {
         if self.previousChecksum != 0 { size &+= 1 &+ varintSize(self.previousChecksum) }
         if self.flags != 0 { size &+= 1 &+ varintSize(self.flags) }
         if !self.directories.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.directories.count) }
+        if self.pulse != 0 { size &+= 1 &+ varintSize(self.pulse) }
+        if !self.pulses.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.pulses.count) }
         return size
     }
 
@@ -113,6 +131,8 @@ extension RoundMark: ProtobufMessage {
         if self.previousChecksum != 0 { writer.varint(self.previousChecksum, key: ProtobufKey.previousChecksum) }
         if self.flags != 0 { writer.varint(self.flags, key: ProtobufKey.flags) }
         if !self.directories.isEmpty { writer.bytes(self.directories, key: ProtobufKey.directories) }
+        if self.pulse != 0 { writer.varint(self.pulse, key: ProtobufKey.pulse) }
+        if !self.pulses.isEmpty { writer.bytes(self.pulses, key: ProtobufKey.pulses) }
     }
 
     @inlinable
@@ -125,6 +145,8 @@ extension RoundMark: ProtobufMessage {
             case ProtobufKey.previousChecksum: self.previousChecksum = try reader.varint()
             case ProtobufKey.flags: self.flags = try reader.varint()
             case ProtobufKey.directories: self.directories = [UInt8](try reader.bytes())
+            case ProtobufKey.pulse: self.pulse = try reader.varint()
+            case ProtobufKey.pulses: self.pulses = [UInt8](try reader.bytes())
             default: try reader.skip(key)
             }
         }
@@ -139,5 +161,7 @@ extension RoundMark {
         @inlinable public static var previousChecksum: UInt32 { 24 }
         @inlinable public static var flags: UInt32 { 32 }
         @inlinable public static var directories: UInt32 { 42 }
+        @inlinable public static var pulse: UInt32 { 48 }
+        @inlinable public static var pulses: UInt32 { 58 }
     }
 }

@@ -21,6 +21,9 @@ public import DqliteWire
     public var configurationIndex: UInt64
     /// The cluster configuration: a ClusterConfiguration in the dqlite encoding.
     public var configuration: [UInt8]
+    /// The terms of the sender's committed entries, as in WitnessRecord. A receiver whose last committed entry has
+    /// another term there stops, and keeps its data.
+    public var terms: [UInt8]
 
     @inlinable
     public init(
@@ -29,7 +32,8 @@ public import DqliteWire
         lastTerm: UInt64 = 0,
         size: UInt64 = 0,
         configurationIndex: UInt64 = 0,
-        configuration: [UInt8] = []
+        configuration: [UInt8] = [],
+        terms: [UInt8] = []
     ) {
         self.term = term
         self.lastIndex = lastIndex
@@ -37,6 +41,7 @@ public import DqliteWire
         self.size = size
         self.configurationIndex = configurationIndex
         self.configuration = configuration
+        self.terms = terms
     }
 }
 
@@ -51,8 +56,9 @@ extension SnapshotBegin: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        var size = 64
+        var size = 72
         size &+= roundedUpToWord(self.configuration.count)
+        size &+= roundedUpToWord(self.terms.count)
         return size
     }
 
@@ -66,6 +72,7 @@ extension SnapshotBegin: DqliteMessage {
         writer.word(self.size)
         writer.word(self.configurationIndex)
         self.configuration.withUnsafeBytes { writer.blob($0) }
+        self.terms.withUnsafeBytes { writer.blob($0) }
         writer.closeLength(header)
     }
 
@@ -80,6 +87,7 @@ extension SnapshotBegin: DqliteMessage {
         self.size = try header.word()
         self.configurationIndex = try header.word()
         self.configuration = [UInt8](try header.blobBytes())
+        self.terms = header.isAtEnd ? [] : [UInt8](try header.blobBytes())
     }
 }
 
@@ -95,6 +103,7 @@ extension SnapshotBegin: ProtobufMessage {
         if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
         if self.configurationIndex != 0 { size &+= 1 &+ varintSize(self.configurationIndex) }
         if !self.configuration.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.configuration.count) }
+        if !self.terms.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.terms.count) }
         return size
     }
 
@@ -106,6 +115,7 @@ extension SnapshotBegin: ProtobufMessage {
         if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
         if self.configurationIndex != 0 { writer.varint(self.configurationIndex, key: ProtobufKey.configurationIndex) }
         if !self.configuration.isEmpty { writer.bytes(self.configuration, key: ProtobufKey.configuration) }
+        if !self.terms.isEmpty { writer.bytes(self.terms, key: ProtobufKey.terms) }
     }
 
     @inlinable
@@ -119,6 +129,7 @@ extension SnapshotBegin: ProtobufMessage {
             case ProtobufKey.size: self.size = try reader.varint()
             case ProtobufKey.configurationIndex: self.configurationIndex = try reader.varint()
             case ProtobufKey.configuration: self.configuration = [UInt8](try reader.bytes())
+            case ProtobufKey.terms: self.terms = [UInt8](try reader.bytes())
             default: try reader.skip(key)
             }
         }
@@ -134,5 +145,6 @@ extension SnapshotBegin {
         @inlinable public static var size: UInt32 { 32 }
         @inlinable public static var configurationIndex: UInt32 { 40 }
         @inlinable public static var configuration: UInt32 { 50 }
+        @inlinable public static var terms: UInt32 { 58 }
     }
 }

@@ -142,4 +142,6 @@ public let allMessages: [any WireMessage.Type] = [
     StatementCosts.self,
     SessionState.self,
     ResumeSessionRequest.self,
+    ResumeClusterRequest.self,
+    WitnessRecord.self,
 ]
