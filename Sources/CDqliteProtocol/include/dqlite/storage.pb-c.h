@@ -396,7 +396,7 @@ struct  Dqlite__LogManifest
 
 
 /*
- * What a node knows about its own directory and those of the other members, so that a directory that was restored from
+ * The known states of the directories of a node and the other members, so that a directory that was restored from
  * an old copy loses no write. The node stores it like TermAndVote, in two files of 4096 bytes. It is void in another
  * cluster or directory. Release 0.9.0 ignores these files.
  */
