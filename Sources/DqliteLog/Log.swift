@@ -44,11 +44,14 @@ package final class Log: Sendable {
 
     private let state: Monitor<State>
     private let termFiles: Monitor<TermFiles>
+    private let witnessWriter: WitnessWriter
     private let logScan = Monitor(LogScan())
     private let logID: UInt64
 
     /// The size of the torn write that was truncated when the log was opened, in bytes. Zero if there was none.
     package let tornBytes: Int
+    /// The state that was saved before the log was opened, or `nil` if there is none.
+    package let witnessState: WitnessState?
 
     /// Opens the log in a directory, or creates one there.
     ///
@@ -75,6 +78,8 @@ package final class Log: Sendable {
         let state = Monitor(State(machine: recovered.machine, worker: recovered.worker, files: recovered.files))
         self.state = state
         self.termFiles = Monitor(recovered.termFiles)
+        self.witnessState = recovered.witnessFiles.state
+        self.witnessWriter = WitnessWriter(recovered.witnessFiles)
         self.logID = recovered.machine.logID
         self.tornBytes = recovered.tornBytes
         guard startThread({ Self.run(state) }) else { throw .failed(.noThread) }
@@ -152,6 +157,7 @@ package final class Log: Sendable {
 
     /// Waits until all accepted records are durable, writes a mark record that proves this, and stops the log's thread.
     package func close() {
+        self.witnessWriter.close()
         try? self.submitAndWait(Record(.mark))
         let outcomes = self.state.withLock { state in
             state.isStopped = true
@@ -185,6 +191,11 @@ package final class Log: Sendable {
             }
         }
         self.state.withLock { $0.machine.hardState = hardState }
+    }
+
+    /// Begins to save a state on another thread, which calls `completion`. An error does not stop the log.
+    package func save(_ state: WitnessState, completion: @escaping @Sendable (LogError?) -> Void) {
+        self.witnessWriter.save(state, completion: completion)
     }
 
     private func stop(_ error: LogError) {

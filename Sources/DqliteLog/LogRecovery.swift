@@ -33,6 +33,7 @@ struct LogRecovery {
         var machine: LogMachine
         var worker: LogWorker
         var termFiles: TermFiles
+        var witnessFiles: WitnessFiles
         /// The files of the segments, by segment number.
         var files: [UInt64: any LogFile]
         /// The size of the torn write that was truncated, in bytes. Zero if there was none.
@@ -186,7 +187,9 @@ struct LogRecovery {
         try termFiles.start(fileSystem: self.fileSystem, hasManifest: worker.manifest != nil)
         machine.hardState = termFiles.state
         return RecoveredLog(
-            machine: machine, worker: worker, termFiles: termFiles, files: self.files, tornBytes: self.tornBytes)
+            machine: machine, worker: worker, termFiles: termFiles,
+            witnessFiles: try WitnessFiles(fileSystem: self.fileSystem, existing: names), files: self.files,
+            tornBytes: self.tornBytes)
     }
 
     private mutating func perform(_ machine: inout LogMachine, _ worker: inout LogWorker) throws {

@@ -20,6 +20,7 @@ package struct SteppedLog: Sendable {
     private var machine: LogMachine
     private var worker: LogWorker
     private var termFiles: TermFiles
+    private var witnessFiles: WitnessFiles
     private var files: [UInt64: any LogFile]
     private var action: LogMachine.Action?
     private let outcomes = Outcomes()
@@ -32,6 +33,7 @@ package struct SteppedLog: Sendable {
         self.machine = recovered.machine
         self.worker = recovered.worker
         self.termFiles = recovered.termFiles
+        self.witnessFiles = recovered.witnessFiles
         self.files = recovered.files
     }
 
@@ -49,6 +51,13 @@ package struct SteppedLog: Sendable {
             throw .failed(error)
         }
         self.machine.hardState = hardState
+    }
+
+    package var witnessState: WitnessState? { self.witnessFiles.state }
+
+    /// Saves a state, which is durable when this method returns. An error does not stop the log.
+    package mutating func save(_ state: WitnessState) throws(LogError) {
+        do throws(FileError) { try self.witnessFiles.save(state) } catch { throw .failed(error) }
     }
 
     /// Appends entries after the last one.

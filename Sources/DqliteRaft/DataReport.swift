@@ -16,9 +16,17 @@ package struct DataReport: Hashable, Sendable {
     /// Whether the sender knows that its data directory has lost entries or votes.
     package var isRestored = false
     package var repair = Repair.undecided
-    /// The newest term and committed index that the sender has seen in each member's data directory. A receiver that is
-    /// behind its own sighting has lost data.
+    /// The latest state in which the sender has seen each member's data directory. A receiver that is behind its own
+    /// sighting has lost data.
     package var sightings: [Sighting] = []
+    /// The durable pulse of the sender, or `nil` if its release has none. Its sightings then have none either.
+    package var pulse: UInt64?
+    /// Whether the sender is a voter in its own configuration, which may be newer than that of the receiver.
+    package var isVoter = false
+    /// Whether the sender is about to stop, takes no more pulses, and asks the leader for two.
+    package var isStopping = false
+    /// Whether the leader lets this follower stop, because the other voters have stored these pulses, or cannot.
+    package var dismisses = false
     /// The sender's free space, and whether it can apply entries. Only a follower's responses to the leader contain
     /// this.
     package var capacity = Capacity()
@@ -27,22 +35,6 @@ package struct DataReport: Hashable, Sendable {
     package var urges = false
 
     package init() {}
-}
-
-/// A state that was durable in a data directory. Neither number can decrease, unless the directory loses data.
-package struct Sighting: Hashable, Sendable {
-    package var node: NodeID
-    package var directory: DirectoryID?
-    package var term: Term
-    /// The index of a committed entry. Other entries prove nothing, because a leader may remove them.
-    package var index: LogIndex
-
-    package init(node: NodeID, directory: DirectoryID?, term: Term, index: LogIndex) {
-        self.node = node
-        self.directory = directory
-        self.term = term
-        self.index = index
-    }
 }
 
 extension Message {

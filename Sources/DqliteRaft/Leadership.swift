@@ -24,6 +24,10 @@ struct Leadership: Sendable {
     /// may win an election.
     var leaseForfeited = false
     var promotion: Promotion?
+    /// The pulse that the leader has chosen, and the heartbeat round that must confirm its present one.
+    var nextPulse: (value: UInt64, round: UInt64)?
+    /// Whether a peer has just reported another pulse, or that it stops.
+    var hasPulseNews = false
     /// Uncommitted proposals, and their total size in bytes.
     private var uncommitted: [(index: LogIndex, size: Int, demand: Int)] = []
     private(set) var uncommittedSize = 0

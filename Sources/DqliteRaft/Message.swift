@@ -147,10 +147,13 @@ package struct AppendEntriesResult: Hashable, Sendable {
 package struct InstallSnapshot: Hashable, Sendable {
     package var term: Term
     package var snapshot: SnapshotMetadata
+    /// The terms of the leader's committed entries. An addition to dqlite's Raft.
+    package var terms: TermTable
 
-    package init(term: Term, snapshot: SnapshotMetadata) {
+    package init(term: Term, snapshot: SnapshotMetadata, terms: TermTable = TermTable()) {
         self.term = term
         self.snapshot = snapshot
+        self.terms = terms
     }
 }
 

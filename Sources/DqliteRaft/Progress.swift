@@ -22,13 +22,13 @@ struct Progress: Sendable {
     private var isRestored = false
     /// The capacity in the peer's newest response.
     private(set) var capacity = Capacity()
+    /// The pulse in the peer's newest response, or `nil` if it has not responded, or its release has no pulse.
+    private(set) var pulse: UInt64?
     var state = State.probe
     /// The index of the last entry that is known to be durable on the peer and to match (`matchIndex` in figure 2).
     var match = LogIndex.zero
     /// The heartbeat round of the response that acknowledged `match`.
     private var matchRound: UInt64 = 0
-    /// The index of the last committed entry that the peer is known to have stored earlier.
-    let earlierMatch: LogIndex
     /// The index of the next entry to send (`nextIndex` in figure 2).
     var next: LogIndex
     /// Whether a probe was sent to which the peer has not responded yet.
@@ -69,11 +69,10 @@ struct Progress: Sendable {
     private(set) var leaseGap: Duration?
     private var latestLeaseGap = Duration.zero
 
-    init(id: NodeID, next: LogIndex, directory: DirectoryID?, earlierMatch: LogIndex = .zero) {
+    init(id: NodeID, next: LogIndex, directory: DirectoryID?) {
         self.id = id
         self.next = next
         self.directory = directory
-        self.earlierMatch = earlierMatch
     }
 
     /// The time until which the peer does not vote for another node, or `nil` if it has not promised this yet. The
@@ -93,9 +92,7 @@ struct Progress: Sendable {
     /// A rejection contains the last index that may match. This index is below an acknowledged one only if the peer has
     /// lost entries, or if it sent the rejection before the acknowledgment. The heartbeat rounds show the order.
     func hasForgotten(_ result: AppendEntriesResult) -> Bool {
-        guard result.rejected != .zero else { return false }
-        return result.lastLogIndex < self.earlierMatch
-            || (result.lastLogIndex < self.match && result.round > self.matchRound)
+        result.rejected != .zero && result.lastLogIndex < self.match && result.round > self.matchRound
     }
 
     /// Whether the peer may become a voter or the leader.
@@ -109,6 +106,7 @@ struct Progress: Sendable {
     mutating func received(_ report: DataReport, of round: UInt64, in currentRound: UInt64) {
         guard round >= self.roundAcknowledged else { return }
         self.capacity = report.capacity
+        self.pulse = report.pulse
         let isNewer = round > self.roundAcknowledged
         if report.isDamaged || isNewer {
             self.damagedInRound = report.isDamaged ? self.damagedInRound ?? currentRound : nil

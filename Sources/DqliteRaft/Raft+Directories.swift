@@ -18,9 +18,13 @@ extension Raft {
         // directory, it reports in a new heartbeat round that it was restored, or its response shows that it lacks
         // acknowledged entries. For a voter, `lostInRound` then makes the leader ignore its responses until
         // `maintainVotes` has removed its vote. Other members only start again with unknown progress.
-        let admitsLoss = result.report.isRestored && server.role == .voter && result.round > peer.roundAcknowledged
+        let isRestoredVoter: Bool = result.report.isRestored && server.role == .voter
+        let admitsLoss: Bool = isRestoredVoter && result.round > peer.roundAcknowledged
         let hasForgotten = admitsLoss || (result.directory == peer.directory && peer.hasForgotten(result))
-        guard hasForgotten || result.directory != peer.directory else { return peer.lostInRound == nil }
+        // A report in an old round may be outdated, but a leader that was paused must not commit with it either.
+        guard hasForgotten || result.directory != peer.directory else {
+            return peer.lostInRound == nil && !isRestoredVoter
+        }
         // Nothing is known about the log of this directory.
         var new = Progress(id: server.id, next: self.log.lastIndex.next, directory: result.directory)
         if server.role == .voter, hasForgotten || !server.accepts(result.directory) {

@@ -44,11 +44,12 @@ extension Raft {
     ///
     /// It must be a voter in at least one configuration that may be in use. A node whose removal is not committed yet
     /// remains eligible, because the cluster may need it to commit that change (thesis 4.2.2). In addition, its storage
-    /// must work, its whole log must be durable, and it must neither be installing a snapshot nor have lost data.
+    /// must work, its whole log must be durable, it must not be installing a snapshot, and rule 47 must allow it.
     var mayCampaign: Bool {
         self.membership.elements.contains { $0.configuration.isVoter(self.id, in: self.directory) }
             && self.log.durableIndex == self.log.lastIndex && self.installing == nil
-            && !self.storageHasFailed && !self.isRestored && self.term.rawValue < Self.maximum
+            && !self.storageHasFailed && !self.isWaiting && self.term.rawValue < Self.maximum
+            && self.maySupport(index: self.log.lastIndex, term: self.log.lastTerm)
     }
 
     mutating func campaign(_ campaign: Campaign) {
@@ -92,6 +93,7 @@ extension Raft {
         guard request.candidate == sender, request.lastLogIndex.rawValue <= Self.maximum, !self.storageHasFailed,
             request.lastLogTerm < request.term
         else { return }
+        if request.report.isVoter { self.wasAskedByVoter = true }
         func response(_ granted: Bool, term: Term) -> Message {
             .requestVoteResult(
                 RequestVoteResult(term: term, granted: granted, preVote: request.preVote, directory: self.directory))
@@ -99,13 +101,13 @@ extension Raft {
         if request.term < self.term {
             return self.sendWhenDurable(response(false, term: self.term), to: sender)
         }
-        // The candidate may not have learned yet that it has lost entries.
-        let hasLostEntries = request.lastLogIndex < self.sightedIndex(of: sender, in: request.directory)
-        if self.isRestored || hasLostEntries || (self.protectsLeader && !request.disruptLeader) {
+        if self.isWaiting || (self.protectsLeader && !request.disruptLeader) {
             let term = request.preVote ? request.term : self.term
             return self.sendWhenDurable(response(false, term: term), to: sender)
         }
-        let isUpToDate = self.log.isUpToDate(index: request.lastLogIndex, term: request.lastLogTerm)
+        let isUpToDate =
+            self.log.isUpToDate(index: request.lastLogIndex, term: request.lastLogTerm)
+            && self.maySupport(index: request.lastLogIndex, term: request.lastLogTerm)
         if request.preVote {
             if isUpToDate { self.postponeCampaign() }
             // A pre-vote neither depends on the vote that this node has cast, nor changes its term.

@@ -23,6 +23,7 @@ extension Raft {
         }
         self.append(request, from: sender)
         self.endRestoration(after: request)
+        self.followPulse(of: request)
         self.received(request.report.repair, round: request.round)
     }
 
@@ -71,7 +72,7 @@ extension Raft {
 
     private mutating func append(_ request: AppendEntries, from sender: NodeID) {
         if self.hasConflict(at: request.previousIndex, leaderTerm: request.previousTerm) { return }
-        for entry in request.entries where entry.index <= self.commitIndex {
+        for entry in request.entries where entry.index <= self.knownCommit {
             if self.hasConflict(at: entry.index, leaderTerm: entry.term) { return }
         }
         let last = request.previousIndex.advanced(by: request.entries.count)
@@ -117,7 +118,7 @@ extension Raft {
     /// impossible (state machine safety) unless a node has lost data. In that case, this node stops, because continuing
     /// would mix two histories.
     private mutating func hasConflict(at index: LogIndex, leaderTerm: Term) -> Bool {
-        guard index <= self.commitIndex, let term = self.log.term(at: index), term != leaderTerm else { return false }
+        guard index <= self.knownCommit, let term = self.log.term(at: index), term != leaderTerm else { return false }
         self.conflict = CommitConflict(index: index, term: term, leaderTerm: leaderTerm)
         self.storageFailed()
         return true
@@ -166,6 +167,7 @@ extension Raft {
         guard index > self.commitIndex else { return }
         self.commitIndex = index
         self.membership.commit(through: index)
+        self.terms.extend(through: index, of: self.log)
     }
 
     // MARK: Snapshots
@@ -188,6 +190,12 @@ extension Raft {
             self.acknowledgment.verified = max(self.acknowledgment.verified, snapshot.index)
             self.acknowledgment.isDue = true
         } else {
+            // The snapshot replaces the whole log, so it must continue the entries that are committed here.
+            let terms: TermTable = request.terms.term(at: snapshot.index) == snapshot.term ? request.terms : TermTable()
+            if let term = terms.term(at: self.knownCommit), self.hasConflict(at: self.knownCommit, leaderTerm: term) {
+                return
+            }
+            self.offeredTerms = terms
             self.installing = snapshot
             self.offeredSnapshot = snapshot
         }
@@ -204,6 +212,8 @@ extension Raft {
         self.log.reset(to: snapshot.index, term: snapshot.term)
         self.membership.reset(to: snapshot.configuration, at: snapshot.configurationIndex)
         self.commitIndex = snapshot.index
+        self.terms = self.offeredTerms
+        self.terms.connect(to: self.log)
         self.applying.reset(to: snapshot.index)
         if self.role == .follower, self.leader != nil {
             self.acknowledgment.verified = snapshot.index

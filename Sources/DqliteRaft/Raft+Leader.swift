@@ -32,9 +32,7 @@ extension Raft {
             guard server.role != .spare || server.id == leadership.promotion?.server else { continue }
             var peer =
                 leadership.position(of: server.id).map { leadership.peers[$0] }
-                ?? Progress(
-                    id: server.id, next: self.log.lastIndex.next, directory: server.directory,
-                    earlierMatch: self.sightedIndex(of: server.id, in: server.directory))
+                ?? Progress(id: server.id, next: self.log.lastIndex.next, directory: server.directory)
             if server.role != .voter { peer.lostInRound = nil }
             peers.append(peer)
         }
@@ -56,6 +54,7 @@ extension Raft {
         self.tickTransfer()
         self.tickPromotion()
         self.maintainVotes()
+        self.tickPulse()
     }
 
     /// Starts a heartbeat round. Messages with entries also belong to the current round, so their responses confirm it.
@@ -95,6 +94,7 @@ extension Raft {
         else { return }
         self.leadership?.peers[position].recentlyActive = true
         let round = self.leadership?.round ?? 0
+        if self.leadership?.peers[position].pulse != result.report.pulse { self.leadership?.hasPulseNews = true }
         self.leadership?.peers[position].received(result.report, of: result.round, in: round)
         self.acknowledged(round: result.round, promise: result.promise, by: position)
         if result.rejected != .zero {
@@ -112,6 +112,7 @@ extension Raft {
         self.confirmReads()
         self.continueTransfer()
         self.continuePromotion()
+        self.continuePulse()
     }
 
     private mutating func acknowledged(round: UInt64, promise: Duration, by position: Int) {

@@ -50,13 +50,16 @@ extension Raft {
     /// start an election. If the target is not elected within an election timeout, this node accepts proposals again.
     ///
     /// - Parameter target: The new leader, or `nil` to choose the voter with the longest matching log, preferably among
-    ///   those that have responded recently.
+    ///   those that have responded recently, and are not stopping.
     package mutating func transferLeadership(to target: NodeID?) throws(RaftError) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         let leadership = try self.requireLeadership()
         let voters = leadership.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead }
-        let best = voters.max { ($0.recentlyActive ? 1 : 0, $0.match) < ($1.recentlyActive ? 1 : 0, $1.match) }
+        func rank(_ peer: Progress) -> (Int, LogIndex) {
+            (peer.recentlyActive && self.absences[peer.id] == nil ? 1 : 0, peer.match)
+        }
+        let best = voters.max { rank($0) < rank($1) }
         guard let chosen = target ?? best?.id, voters.contains(where: { $0.id == chosen }) else {
             throw .invalidTransferTarget(target)
         }

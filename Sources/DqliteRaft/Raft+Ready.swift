@@ -8,6 +8,7 @@ extension Raft {
         self.sendAppends()
         self.acknowledge()
         ready.write = self.takeWrite()
+        ready.witnessState = self.takeWitnessState()
         ready.committedEntries = self.takeCommitted()
         self.addReports()
         self.addCapacity()

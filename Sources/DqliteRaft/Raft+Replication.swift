@@ -151,9 +151,17 @@ extension Raft {
             PeerStatus(
                 id: $0.id, match: $0.match, isRecentlyActive: $0.recentlyActive, needsSnapshot: $0.state == .snapshot,
                 isHealthy: $0.isHealthy, acknowledged: $0.acknowledgedRoundStart,
-                stored: max($0.match, $0.earlierMatch), isFull: $0.capacity.isFull,
+                stored: self.lastStored(by: $0), isFull: $0.capacity.isFull,
                 isReceiving: $0.capacity.isReceiving || $0.awaitsSnapshot)
         } ?? []
+    }
+
+    /// A sighting from an earlier leader counts, unless the peer has lost that state.
+    private func lastStored(by peer: Progress) -> LogIndex {
+        guard peer.isHealthy, let sighting = self.sightings.first(where: { $0.node == peer.id }),
+            sighting.directory == peer.directory, peer.pulse ?? sighting.pulse >= sighting.pulse
+        else { return peer.match }
+        return max(peer.match, sighting.index)
     }
 }
 

@@ -25,6 +25,7 @@ extension Raft {
     ///
     /// - Returns: `true` if this node has just begun to suspect its leader.
     package mutating func cannotReach(_ node: NodeID) -> Bool {
+        if self.configuration[node] != nil { self.absences[node] = .unreachable }
         guard node == self.leader, self.role == .follower, self.suspicion == nil else { return false }
         // The voters campaign one after another, in the order of their IDs, so that they rarely split their votes.
         let step = self.settings.tickInterval / 4

@@ -1,73 +1,102 @@
 /// Directories that were restored from an old copy, or have lost their newest entries (rule 47).
 ///
-/// Such a node looks like a slow one, so only a *witness* can expose it: another node that has seen it with a later
-/// term or a later committed entry. Each message therefore contains the latest known states of all directories, which
-/// are called *sightings*. The receiver compares its own state with them. A witness could not do this comparison
-/// itself, because a delayed message also shows an old state.
+/// Such a node looks like a slow one, so it takes another node to expose it, which has seen a later pulse, term, or
+/// committed entry. Each message therefore contains the latest known states of all directories, which are called
+/// *sightings*. The receiver compares its own state with them. The sender could not do this comparison itself, because
+/// a delayed message also shows an old state.
+///
+/// A voter that has left long ago has no recent sightings. A node that starts therefore votes only after it has heard a
+/// *witness*: a voter whose pulse is at least its own minus one.
 extension Raft {
-    /// Whether another node has seen the directory of this one in a later state, and this node has not caught up yet.
-    /// Until then, it neither votes nor becomes a candidate.
-    package var isRestored: Bool { self.lostState != nil }
+    /// Whether another node has seen the directory of this one in a later state, and this node has neither caught up
+    /// nor heard all voters. Until then, it does not vote or become a candidate, and its acknowledgments do not count.
+    package var isRestored: Bool { self.lostState != nil && !self.rollCall.isComplete }
 
     /// Whether other nodes count the vote of this one, if it is a voter.
     package var hasValidVote: Bool { self.configuration.isVoter(self.id, in: self.directory) && !self.isRestored }
 
-    /// Asks the other members what they have seen of this node's directory. Call this while a node that has started may
-    /// not vote yet, so that a witness can expose it before a lagging voter elects it.
+    /// Whether voters may wait for a pre-vote that only ``askWitnesses()`` sends, as this node starts no elections.
+    /// It may not know yet that it is a voter itself.
+    package var owesPreVote: Bool {
+        self.configuration.isVoter(self.id) ? !self.mayCampaign || self.cannotServe : self.wasAskedByVoter
+    }
+
+    /// Asks the other members what they have seen of this node's directory, and tells them where its log ends. Call
+    /// this while a node that has started may not vote yet, so that it is exposed before a lagging voter elects it.
     ///
     /// The question is a pre-vote, which changes nothing, and which a follower does not count.
     package mutating func askWitnesses() {
         self.checkInvariants()
         defer { self.checkInvariants() }
-        guard self.role == .follower, !self.storageHasFailed, self.term.rawValue < Self.maximum else { return }
-        let request = RequestVote(
-            term: Term(self.term.rawValue + 1), candidate: self.id, lastLogIndex: self.log.lastIndex,
-            lastLogTerm: self.log.lastTerm, preVote: true)
+        guard self.role == .follower, !self.storageHasFailed, self.term.rawValue < Self.maximum,
+            let lastTerm = self.log.term(at: self.log.durableIndex)
+        else { return }
+        var request = RequestVote(
+            term: Term(self.term.rawValue + 1), candidate: self.id, lastLogIndex: self.log.durableIndex,
+            lastLogTerm: lastTerm, preVote: true)
+        request.directory = self.directory
+        self.wasAskedByVoter = false
         for server in self.configuration.servers where server.id != self.id {
             self.send(.requestVote(request), to: server.id)
         }
     }
 
     /// Processes the sightings in a message. Call this before the message changes the term or the log.
-    mutating func received(_ sightings: [Sighting]) {
-        for sighting in sightings {
+    ///
+    /// - Parameter havePulses: `false` if the sender knows no pulses. Only terms and indexes are compared then.
+    mutating func received(_ sightings: [Sighting], havePulses: Bool) {
+        for var sighting in sightings where sighting.pulse <= Self.maximum {
             guard sighting.node == self.id else {
-                self.remember(sighting)
+                self.remember(sighting, hasPulse: havePulses)
                 continue
             }
+            if !havePulses { sighting.pulse = self.pulse.taken }
             guard sighting.directory == self.directory, !self.hasReached(sighting) else { continue }
-            // This directory once had a later term or more committed entries, so the node may have forgotten votes and
-            // acknowledgments. If it voted now, it could elect a second leader for a term, or one that lacks a
-            // committed entry. It therefore stays a follower without a vote until `endRestoration`.
+            // This directory was once in a later state, so the node may have forgotten votes and acknowledgments. If it
+            // voted now, it could elect a second leader for a term, or one that lacks a committed entry.
+            if self.lostState == nil {
+                self.rollCall = RollCall()
+                self.saves.isDue = true
+                self.held.removeAll()
+                if self.role != .follower { self.becomeFollower(term: self.term, leader: nil) }
+            }
             self.lostState = self.lostState?.merged(with: sighting) ?? sighting
-            self.held.removeAll()
-            if self.role != .follower { self.becomeFollower(term: self.term, leader: nil) }
+            // The saved sighting exposes the node again after a restart.
+            self.remember(sighting)
         }
     }
 
-    private func hasReached(_ sighting: Sighting) -> Bool {
-        self.term >= sighting.term && self.log.lastIndex >= sighting.index
+    func hasReached(_ sighting: Sighting) -> Bool { self.reaches(sighting, with: self.pulse.taken) }
+
+    private func reaches(_ sighting: Sighting, with pulse: UInt64) -> Bool {
+        guard pulse == sighting.pulse else { return pulse > sighting.pulse }
+        return self.term >= sighting.term && self.log.lastIndex >= sighting.index
     }
 
     /// Lets a restored node vote again if it has caught up, and the leader has removed its old vote.
     mutating func endRestoration(after request: AppendEntries) {
-        guard let lost = self.lostState, self.hasReached(lost), self.commitIndex >= request.leaderCommit,
-            self.log.term(at: self.commitIndex) == self.term, self.isCommittedNonVoter
-        else { return }
-        self.lostState = nil
+        guard let lost = self.lostState, self.isCurrent(after: request), self.isCommittedNonVoter else { return }
+        let pulse: UInt64 = max(self.pulse.taken, request.report.pulse ?? lost.pulse)
+        guard self.reaches(lost, with: pulse) else { return }
+        self.take(pulse: pulse)
+        self.endDoubt()
         // The node may have forgotten a vote in this term. Record one for the leader, so that it cannot vote twice.
         if self.hardState.vote == nil { self.hardState.vote = self.leader }
     }
 
     /// Remembers a state of the directory to which the configuration binds a member. Other directories have no vote.
-    private mutating func remember(_ sighting: Sighting) {
+    mutating func remember(_ sighting: Sighting, hasPulse: Bool = true) {
         guard let server = self.configuration[sighting.node], server.directory == sighting.directory else { return }
         guard let position = self.sightings.firstIndex(where: { $0.node == sighting.node }) else {
             self.sightings.removeAll { [configuration] in configuration[$0.node] == nil }
             return self.sightings.append(sighting)
         }
         let known = self.sightings[position]
-        let latest = known.directory == sighting.directory ? known.merged(with: sighting) : sighting
+        var latest: Sighting = sighting
+        if known.directory == sighting.directory {
+            if !hasPulse { latest.pulse = known.pulse }
+            latest = known.merged(with: latest)
+        }
         if latest != known { self.sightings[position] = latest }
     }
 
@@ -75,19 +104,14 @@ extension Raft {
     mutating func rememberSightings() {
         self.remember(
             Sighting(
-                node: self.id, directory: self.directory, term: self.hardStateIsDurable ? self.term : .zero,
-                index: min(self.log.durableIndex, self.commitIndex)))
+                node: self.id, directory: self.directory, pulse: self.durablePulse,
+                term: self.hardStateIsDurable ? self.term : .zero, index: min(self.log.durableIndex, self.knownCommit)))
         for peer in self.leadership?.peers ?? [] where peer.match > .zero {
             self.remember(
                 Sighting(
-                    node: peer.id, directory: peer.directory, term: self.term,
-                    index: min(peer.match, self.commitIndex)))
+                    node: peer.id, directory: peer.directory, pulse: peer.pulse ?? 0, term: self.term,
+                    index: min(peer.match, self.commitIndex)), hasPulse: peer.pulse != nil)
         }
-    }
-
-    /// Returns the index of the last committed entry that a member's directory is known to have stored, or zero.
-    package func sightedIndex(of id: NodeID, in directory: DirectoryID?) -> LogIndex {
-        self.sightings.first { $0.node == id && $0.directory == directory }?.index ?? .zero
     }
 
     /// Adds a report to each message in the outbox.
@@ -98,23 +122,21 @@ extension Raft {
         report.isDamaged = self.isDamaged
         report.isRestored = self.isRestored
         report.sightings = self.sightings
+        report.pulse = self.durablePulse
+        report.isVoter = self.configuration.isVoter(self.id, in: self.directory)
+        // The two pulses must follow the last one that this node has.
+        report.isStopping = self.departure != nil && report.isVoter && self.pulse.taken == self.durablePulse
         for position in self.outbox.indices {
             if case .appendEntries = self.outbox[position].message {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait
                 report.urges = self.urges(self.outbox[position].to)
+                report.dismisses = self.dismisses(self.outbox[position].to)
             } else {
                 report.repair = .undecided
                 report.urges = false
+                report.dismisses = false
             }
             self.outbox[position].message.report = report
         }
-    }
-}
-
-extension Sighting {
-    fileprivate func merged(with other: Sighting) -> Sighting {
-        Sighting(
-            node: self.node, directory: self.directory, term: max(self.term, other.term),
-            index: max(self.index, other.index))
     }
 }

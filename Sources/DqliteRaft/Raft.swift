@@ -18,17 +18,20 @@ package struct Raft: Sendable {
         package var directory: DirectoryID?
         /// The longest election timeout that the node promised to leaders before it restarted.
         package var promise: Duration
+        /// The state that the node has saved last, or `nil` if it has none.
+        package var witnessState: WitnessState?
 
         package init(
             hardState: HardState = HardState(), applied: LogIndex = .zero,
             configurations: [(index: LogIndex, configuration: Configuration)] = [], directory: DirectoryID? = nil,
-            promise: Duration = .zero
+            promise: Duration = .zero, witnessState: WitnessState? = nil
         ) {
             self.hardState = hardState
             self.applied = applied
             self.configurations = configurations
             self.directory = directory
             self.promise = promise
+            self.witnessState = witnessState
         }
     }
 
@@ -61,6 +64,9 @@ package struct Raft: Sendable {
     package internal(set) var commitIndex: LogIndex
     /// The highest commit index that a leader has sent. The log may lack that entry.
     var announcedCommit: LogIndex = .zero
+    /// The index of an entry that was committed before the node started. Only a leader lets the node apply it.
+    var earlierCommit: LogIndex = .zero
+    package internal(set) var terms = TermTable()
     var applying: Applying
     /// The latest time that was passed to Raft.
     var now: MonotonicInstant
@@ -82,12 +88,25 @@ package struct Raft: Sendable {
     var acknowledgment = Acknowledgment()
     /// The snapshot that is being installed.
     var installing: SnapshotMetadata?
+    /// The terms that lead to that snapshot.
+    var offeredTerms = TermTable()
     var leadership: Leadership?
     var storageHasFailed = false
     /// The latest known state of each member's directory.
     var sightings: [Sighting] = []
     /// The state in which other nodes have seen this node's directory, or `nil` if it is not known to have lost data.
     var lostState: Sighting?
+    /// Whether this node has heard a witness since its start, or needs none.
+    var hasWitness = false
+    var rollCall = RollCall()
+    /// Whether a voter has asked for a vote since this node last asked for witnesses.
+    var wasAskedByVoter = false
+    var pulse: Pulse
+    var saves: WitnessSaves
+    /// Set once this node prepares to stop.
+    var departure: Departure?
+    /// The members that stop or refuse connections. A follower forgets them while it has a leader.
+    var absences: [NodeID: Absence] = [:]
     /// Whether the databases of this node are damaged.
     package internal(set) var isDamaged = false
     /// Whether the databases are damaged, and the cluster no longer needs the log and the vote of this node.
@@ -148,13 +167,18 @@ package struct Raft: Sendable {
         self.promise = Promise(settings.electionTimeout, now: now)
         self.writes = Writes(hardState: start.hardState)
         self.reportedSoftState = SoftState(role: .follower, term: start.hardState.term, leader: nil)
+        self.pulse = Pulse(since: now)
+        self.saves = WitnessSaves(nextCheck: now)
         self.resetElectionTimer()
+        self.load(start.witnessState)
     }
 
     // MARK: Status
 
     package var term: Term { self.hardState.term }
     package var lastIndex: LogIndex { self.log.lastIndex }
+    /// The index of the last entry that must never change (rule 40).
+    var knownCommit: LogIndex { max(self.commitIndex, self.earlierCommit) }
     /// The index of the last entry that is durable in this node's log.
     package var durableIndex: LogIndex { self.log.durableIndex }
     /// The configuration in use, which is the last one appended.
@@ -200,6 +224,8 @@ package struct Raft: Sendable {
         defer { self.checkInvariants() }
         self.advance(to: now)
         if self.contactSince == nil { self.contactSince = self.now }
+        if !self.hasWitness, self.isOnlyVoter { self.hasWitness = true }
+        self.tickSaves()
         if self.role == .leader {
             self.tickLeader()
         } else {
@@ -225,6 +251,7 @@ package struct Raft: Sendable {
         self.contactSince = nil
         self.suspicion = nil
         self.skippedElections = 0
+        if !self.absences.isEmpty { self.absences = [:] }
     }
 
     /// Restarts the election timer. Its timeout is random, so that votes are rarely split (paper 5.2).
@@ -245,8 +272,12 @@ package struct Raft: Sendable {
     package mutating func step(_ message: Message, from sender: NodeID) {
         self.checkInvariants()
         defer { self.checkInvariants() }
-        guard sender != self.id, sender.rawValue != 0, self.isPossible(message.term) else { return }
-        self.received(message.report.sightings)
+        let report: DataReport = message.report
+        guard sender != self.id, sender.rawValue != 0, self.isPossible(message.term), report.pulse ?? 0 <= Self.maximum
+        else { return }
+        self.received(report.sightings, havePulses: report.pulse != nil)
+        self.note(sender, isStopping: report.isStopping)
+        if self.isInDoubt { self.hear(message, from: sender) }
         switch message {
         case .requestVote(let request): self.received(request, from: sender)
         case .requestVoteResult(let result): self.received(result, from: sender)

@@ -29,5 +29,13 @@
         package static let leadsWithoutApplying = RaftDefects(rawValue: 512)
         /// Takes a refused connection for proof that the leader is gone.
         package static let suspicionEndsPromise = RaftDefects(rawValue: 1024)
+        /// Votes and campaigns after a start without having heard a witness.
+        package static let needsNoWitness = RaftDefects(rawValue: 1 << 16)
+        /// Votes for any log once all voters have sent a pre-vote, although one of them has named a newer log.
+        package static let supportsAnyLog = RaftDefects(rawValue: 1 << 17)
+        /// Stops cleanly without waiting for two pulses.
+        package static let stopsWithoutPulses = RaftDefects(rawValue: 1 << 18)
+        /// Takes the next pulse because of old responses, without a new heartbeat round.
+        package static let pulsesWithoutRound = RaftDefects(rawValue: 1 << 19)
     }
 #endif

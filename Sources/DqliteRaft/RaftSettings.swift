@@ -11,6 +11,8 @@ package struct RaftSettings: Hashable, Sendable {
     package var leases = true
     /// Whether a leader asks only for the promises that its lease needs, so that its followers can replace it sooner.
     package var shortensPromises = false
+    /// The time between two pulses (rule 47).
+    package var pulseInterval: Duration = .seconds(15)
 
     /// The maximum number of rounds in which a member can catch up. After that, its promotion fails.
     package var catchUpRounds = 100
@@ -45,6 +47,8 @@ package struct RaftSettings: Hashable, Sendable {
 
     /// The duration for which a node grants no vote after its last contact with a leader.
     var electionTimeout: Duration { self.tickInterval * self.electionTicks }
+    /// The time between two saves of the ``WitnessState`` while indexes change.
+    var saveInterval: Duration { self.pulseInterval / 15 }
     /// The longest duration of a lease. It is stored, because the division is slow.
     private(set) var leaseDuration = Duration.zero
 

@@ -14,6 +14,8 @@ package struct Ready: Hashable, Sendable {
     package var softState: SoftState?
     /// The write that storage must make durable.
     package var write: StorageWrite?
+    /// The state to save, independently of the writes. Report the outcome with `Raft.savedWitnessState(succeeded:)`.
+    package var witnessState: WitnessState?
     /// The messages to send.
     package var messages: [Envelope] = []
     /// The entries to apply.

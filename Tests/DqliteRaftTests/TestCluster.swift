@@ -12,6 +12,10 @@ final class TestCluster {
         var applied: [Entry] = []
         /// Whether writes become durable only when a test calls `persist(_:)`.
         var diskIsSlow = false
+        /// Whether the node can save its pulse and its sightings.
+        var savesWitnessState = true
+        /// Whether the node imitates release 0.9.0, which neither sends nor saves pulses.
+        var isOld = false
         var isRunning = true
         var clock = MonotonicInstant(.zero)
         var readStates: [ReadState] = []
@@ -19,6 +23,8 @@ final class TestCluster {
         var snapshotsNeeded: [NodeID] = []
         var failedPromotion: RaftError?
         var conflict: CommitConflict?
+        /// The number of attempts to save the pulse and the sightings.
+        var saves = 0
     }
 
     struct Delivery: Equatable {
@@ -61,7 +67,7 @@ final class TestCluster {
             start: Raft.Start(
                 hardState: storage.hardState, applied: storage.snapshot.index,
                 configurations: storage.configurations(through: storage.lastIndex), directory: storage.directory,
-                promise: storage.promise),
+                promise: storage.promise, witnessState: storage.witnessState),
             reader: storage, randomness: SeededRandom(seed: self.seed &+ id.rawValue), now: clock)
     }
 
@@ -75,7 +81,8 @@ final class TestCluster {
         while var node = self.nodes[id], node.isRunning {
             let ready = node.raft.ready()
             defer { self.nodes[id] = node }
-            for envelope in ready.messages {
+            for var envelope in ready.messages {
+                if node.isOld { envelope.message.report = envelope.message.report.withoutPulses }
                 let delivery = Delivery(from: id, to: envelope.to, message: envelope.message)
                 self.network.append(delivery)
                 self.sent.append(delivery)
@@ -87,6 +94,12 @@ final class TestCluster {
             node.offeredSnapshot = ready.snapshot ?? node.offeredSnapshot
             node.failedPromotion = ready.failedPromotion ?? node.failedPromotion
             node.conflict = ready.conflict ?? node.conflict
+            if let state = ready.witnessState {
+                let succeeds = node.savesWitnessState && !node.isOld
+                if succeeds { node.storage.witnessState = state }
+                node.raft.savedWitnessState(succeeded: succeeds)
+                node.saves += 1
+            }
             if let write = ready.write { node.storage.submit(write) }
             if !node.diskIsSlow { Self.persistAll(&node) }
             if ready.isEmpty { return }
@@ -111,7 +124,8 @@ final class TestCluster {
 
     /// Delivers the oldest message, or drops it if its recipient is unreachable.
     func deliverFirst() {
-        let delivery = self.network.removeFirst()
+        var delivery = self.network.removeFirst()
+        if self.nodes[delivery.to]?.isOld == true { delivery.message.report = delivery.message.report.withoutPulses }
         guard !self.blocked.contains([delivery.from, delivery.to]), self.nodes[delivery.to]?.isRunning == true else {
             return
         }
@@ -183,5 +197,14 @@ final class TestCluster {
         var node = Node(raft: self.start(NodeID(id), storage, at: self[id].clock), storage: storage)
         node.clock = self[id].clock
         self.nodes[NodeID(id)] = node
+    }
+}
+
+extension DataReport {
+    fileprivate var withoutPulses: DataReport {
+        var report = self
+        (report.pulse, report.isVoter, report.isStopping, report.dismisses) = (nil, false, false, false)
+        for position in report.sightings.indices { report.sightings[position].pulse = 0 }
+        return report
     }
 }

@@ -15,6 +15,7 @@ final class TestStorage: RaftLogReader, @unchecked Sendable {
     let directory: DirectoryID?
     /// The longest election timeout that the node has promised to leaders.
     var promise = Duration.zero
+    var witnessState: WitnessState?
 
     /// Creates a log that contains a configuration, or an empty log for a node that is not a member yet.
     init(_ configuration: Configuration?, directory: DirectoryID? = nil) {
@@ -47,6 +48,7 @@ final class TestStorage: RaftLogReader, @unchecked Sendable {
         copy.hardState = self.hardState
         copy.entries = self.entries
         copy.snapshot = self.snapshot
+        copy.witnessState = self.witnessState
         return copy
     }
 

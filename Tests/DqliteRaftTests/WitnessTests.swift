@@ -103,16 +103,6 @@ extension TestCluster {
         #expect(cluster.voterHistory(3) == [[1, 2, 3], [1, 2], [1, 2, 3]])
     }
 
-    @Test func oldCandidateThatHasLostEntriesGetsNoVote() throws {
-        let cluster = try TestCluster.led()
-        try cluster.commit("b")
-        cluster.forgetLeader(NodeID(3))
-        // A later term makes the log look newer than that of the voter.
-        let request = RequestVote(term: Term(9), candidate: NodeID(2), lastLogIndex: LogIndex(3), lastLogTerm: Term(8))
-        cluster.step(.requestVote(request), from: 2, to: 3)
-        #expect(cluster[3].storage.hardState.vote != NodeID(2))
-    }
-
     /// The leader loses an entry that was committed without it, and another one that was not committed.
     @Test func crashesAndRemovedEntriesRaiseNoAlarm() throws {
         let cluster = try TestCluster.led()

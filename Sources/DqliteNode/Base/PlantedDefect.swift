@@ -24,6 +24,8 @@
         case ignoresMoves
         /// A removed directory joins again with the ID that its copies have (rule 83).
         case keepsIDAfterRemoval
+        /// These break rule 47.
+        case needsNoWitness, supportsAnyLog, stopsWithoutPulses
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 
@@ -62,6 +64,9 @@
             case .removesAnyVote: .removesAnyVote
             case .leadsWithoutApplying: .leadsWithoutApplying
             case .suspicionEndsPromise: .suspicionEndsPromise
+            case .needsNoWitness: .needsNoWitness
+            case .supportsAnyLog: .supportsAnyLog
+            case .stopsWithoutPulses: .stopsWithoutPulses
             default: []
             }
         }

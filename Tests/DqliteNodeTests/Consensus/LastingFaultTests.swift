@@ -105,9 +105,8 @@ import Testing
             let metadata = SnapshotMetadata(
                 index: LogIndex(100 + term), term: Term(2), configuration: node.core.raft.configuration,
                 configurationIndex: LogIndex(1))
-            node.handle(
-                .offer(Term(term), metadata, from: NodeID(term)) { reply in replies.value.withLock { $0.append(reply) }
-                })
+            let offer = InstallSnapshot(term: Term(term), snapshot: metadata)
+            node.handle(.offer(offer, from: NodeID(term)) { reply in replies.value.withLock { $0.append(reply) } })
             _ = node.run(ticks: 1)
         }
         #expect(replies.value.withLock { $0 } == [true] && node.abandoned == Term(3))

@@ -102,10 +102,12 @@ import Testing
         message.report.isDamaged = true
         message.report.repair = .proceed
         message.report.sightings = [
-            Sighting(node: NodeID(3), directory: DirectoryID(rawValue: 9), term: Term(2), index: LogIndex(70))
+            Sighting(node: NodeID(3), directory: DirectoryID(rawValue: 9), pulse: 6, term: Term(2), index: LogIndex(70))
         ]
+        message.report.pulse = 7
+        (message.report.isVoter, message.report.isStopping, message.report.dismisses) = (true, true, true)
         var expected = ByteBuffer()
-        for word: UInt64 in [35, 72, 0, 0, 0, 0b1101, 32, 3, 9, 2, 70] {
+        for word: UInt64 in [35, 96, 0, 0, 0, 0b1_1110_0000_1101, 32, 3, 9, 2, 70, 7, 8, 6] {
             expected.writeInteger(word, endianness: .little)
         }
         #expect(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first == expected)

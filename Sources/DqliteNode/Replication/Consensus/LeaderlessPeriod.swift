@@ -13,7 +13,7 @@ struct LeaderlessPeriod: Sendable {
     private var nextReport: MonotonicInstant
     /// When each voter last sent a message.
     private var contacts: [NodeID: MonotonicInstant] = [:]
-    /// The voters that have lost data, or have another data directory than the one in the configuration.
+    /// The voters that have another data directory than the one in the configuration.
     private var replaced: Set<NodeID> = []
 
     init(start: MonotonicInstant) {
@@ -27,7 +27,7 @@ struct LeaderlessPeriod: Sendable {
         guard let server = configuration[sender] else { return }
         self.contacts[sender] = now
         guard case .requestVoteResult(let result) = message else { return }
-        self.record(sender, hasData: server.accepts(result.directory) && !result.report.isRestored)
+        self.record(sender, hasData: server.accepts(result.directory))
     }
 
     mutating func record(_ voter: NodeID, hasData: Bool) {

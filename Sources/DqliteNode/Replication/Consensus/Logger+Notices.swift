@@ -42,8 +42,18 @@ extension Logger {
             self.warning(
                 """
                 The data directory of a member was restored from an old copy, or has lost entries; the member does \
-                not vote until a leader that the other voters elect has brought it up to date
+                not vote until a leader has brought it up to date, or it has heard from all other voters
                 """, metadata: ["dqlite.peer": "\(id)", "server.address": "\(address ?? "")"])
+        case .waiting(let voters):
+            self.error("Waiting \(voters.waitAdvice.printable)", metadata: ["dqlite.awaited": "\(voters.names)"])
+        case .resumed(let voters):
+            self.warning(
+                "Resuming without absent voters; the writes that only they have are lost",
+                metadata: ["dqlite.absent": "\(voters.names)"])
+        case .cannotSaveWitnessState(let reason):
+            self.warning(
+                "Cannot save the state that exposes restored directories; the node continues, and tries again",
+                metadata: ["error": "\(reason)"])
         }
     }
 }

@@ -5,6 +5,7 @@ package import DqliteRaft
 package protocol MemberLog: AnyObject, Sendable {
     var status: Log.Status { get }
     var hardState: HardState { get }
+    var witnessState: WitnessState? { get }
     var firstIndex: LogIndex { get }
     var lastIndex: LogIndex { get }
     var durableIndex: LogIndex { get }
@@ -29,6 +30,8 @@ package protocol MemberLog: AnyObject, Sendable {
     func perform(
         _ step: RaftStorage.Step, completion: @escaping @Sendable (Result<UInt64, LogError>) -> Void
     ) throws(LogError)
+    /// Begins to save a state without blocking. `completion` may run on any thread, including the calling one.
+    func save(_ state: WitnessState, completion: @escaping @Sendable (LogError?) -> Void)
     func truncateHead(_ retention: LogRetention) -> LogTruncation
 
     func beginCheckpoint(
@@ -58,7 +61,9 @@ extension MemberLog {
             let intent = status.checkpoints.values.map(\.intent).max() ?? .zero
             let applied = min(max(intent, status.firstIndex.previous), status.lastIndex)
             let configurations = try status.configurations.map { (index: $0.index, configuration: try $0.decoded()) }
-            return Raft.Start(hardState: self.hardState, applied: applied, configurations: configurations)
+            return Raft.Start(
+                hardState: self.hardState, applied: applied, configurations: configurations,
+                witnessState: self.witnessState)
         }
     }
 }

@@ -3,10 +3,11 @@ import DqliteRaft
 /// The snapshots that leaders offer to this node.
 struct SnapshotOffers: Sendable {
     struct Offer: Sendable {
-        var term: Term
-        var metadata: SnapshotMetadata
+        var request: InstallSnapshot
         var sender: NodeID
         var reply: @Sendable (Bool) -> Void
+
+        var term: Term { self.request.term }
     }
 
     /// The offers since the last actions, and the snapshot that Raft wants.
@@ -27,8 +28,7 @@ extension RaftCore {
         } else {
             self.offers.unanswered.append(offer)
         }
-        self.raft.step(
-            .installSnapshot(InstallSnapshot(term: offer.term, snapshot: offer.metadata)), from: offer.sender)
+        self.raft.step(.installSnapshot(offer.request), from: offer.sender)
     }
 
     mutating func rejectWaitingOffer() {
@@ -44,7 +44,7 @@ extension RaftCore {
     mutating func answerOffers() {
         if !self.offers.unanswered.isEmpty {
             for offer in self.offers.unanswered {
-                let isWanted = offer.metadata == self.offers.wanted
+                let isWanted = offer.request.snapshot == self.offers.wanted
                 if isWanted { self.offers.receiving = offer.term }
                 self.actions.done.append { offer.reply(isWanted) }
             }

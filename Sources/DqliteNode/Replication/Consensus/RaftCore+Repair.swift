@@ -9,8 +9,6 @@ extension RaftCore {
         var hasAllowedReplacement = false
         /// The members that were reported as restored, and have not caught up yet.
         var restored: Set<NodeID> = []
-        /// The number of ticks since the node started.
-        var ticks = 0
     }
 
     /// Transfers leadership if the databases are damaged and a healthy voter can take over. Each attempt pauses the
@@ -21,21 +19,6 @@ extension RaftCore {
         else { return }
         self.repair.nextTransfer = now + self.settings.electionTimeout * 4
         self.beginTransfer(to: successor) { _ in }
-    }
-
-    /// Handles a tick. During its first election timeout, a node without a leader asks the others whether they have
-    /// seen its directory in a later state (rule 47). A voter whose vote does not count starts no elections, so it
-    /// keeps asking, and learns in this way which voters are missing.
-    mutating func tickRepair(now: MonotonicInstant) {
-        self.transferIfDamaged(now: now)
-        self.repair.ticks += 1
-        // A follower keeps naming its last leader until an election begins, so check that leader's silence too.
-        guard self.raft.leader == nil || self.raft.leaderSilence > self.settings.electionTimeout else { return }
-        let timeout = max(1, self.settings.raft.electionTicks)
-        let isExcluded = self.raft.configuration.isVoter(self.raft.id) && !self.raft.hasValidVote
-        if self.repair.ticks < timeout || (isExcluded && self.repair.ticks.isMultiple(of: timeout)) {
-            self.raft.askWitnesses()
-        }
     }
 
     /// Reports a restored member once.

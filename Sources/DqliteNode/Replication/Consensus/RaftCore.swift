@@ -85,13 +85,19 @@ package struct RaftCore: Sendable {
         /// The start index of a snapshot that is being sent, or `nil` if the transfer has ended.
         case stream(UInt64, start: LogIndex?)
         /// A leader offers a snapshot. The closure receives `true` if Raft needs the snapshot.
-        case offer(Term, SnapshotMetadata, from: NodeID, @Sendable (Bool) -> Void)
+        case offer(InstallSnapshot, from: NodeID, @Sendable (Bool) -> Void)
         case snapshotSent(NodeID, succeeded: Bool)
         /// A received snapshot is about to replace the log. Until the snapshot is installed, the log gets no more
         /// steps.
         case installing
         case snapshotInstalled(SnapshotMetadata)
         case snapshotFailed
+        /// The log has saved ``Work/witnessState``, or has failed to.
+        case savedWitnessState(LogError?)
+        /// Prepares a clean stop (rule 47). The closure is called when the node may stop.
+        case leave(@Sendable () -> Void)
+        /// Ends the wait for absent voters (rule 47).
+        case resume(Done)
     }
 
     /// Work that must be done in order, before anything else changes the ``RaftCore``.
@@ -105,6 +111,8 @@ package struct RaftCore: Sendable {
         /// The entries that the log must keep when you truncate it, or `nil` if you must not truncate it now. Report
         /// the result to ``truncated(_:now:)``.
         package var retention: LogRetention?
+        /// The state to save. Report the result with ``Event/savedWitnessState(_:)``.
+        package var witnessState: WitnessState?
     }
 
     /// Actions that may be performed in any order, even after other threads have changed the ``RaftCore``.
@@ -134,31 +142,6 @@ package struct RaftCore: Sendable {
         package var checkpointsThrough: LogIndex?
         /// Whether the log must give up the file that it has allocated ahead.
         package var releasesSpare = false
-    }
-
-    /// An event for the node's operator.
-    package enum Notice: Sendable {
-        /// The cluster has had no leader for some time, because these voters are missing.
-        case noMajority(MissingVoters)
-        /// The leader steps down, because an entry was not committed in time.
-        case commitTimedOut(LogIndex)
-        /// This leader cannot commit the first entry of its term, because these voters have not stored it.
-        case cannotCommit(MissingVoters)
-        /// The log cannot grow, usually because the disk is full. The text says why.
-        case logCannotGrow(String)
-        case logCanGrow
-        /// The node does not apply its committed entries. The text says why.
-        case cannotApply(String)
-        case appliesAgain
-        /// The leader transfers its leadership, because its log makes no progress.
-        case logStalled
-        /// Writers slow down, because a member that is catching up needs more than the log's maximum size.
-        case writesSlowed
-        /// The log no longer keeps entries for these members and snapshot transfers, because it has reached its size
-        /// limit.
-        case logLimitReached(dropped: [LogRetention.Holder], size: Int)
-        /// The data directory of a member, which may be this node, has been seen in a later state.
-        case restored(NodeID, address: String?)
     }
 
     /// A command that this node has proposed and that is not known to be committed.
@@ -207,6 +190,7 @@ package struct RaftCore: Sendable {
     private var sentConfigurationIndex = LogIndex.zero
     var actions = Actions()
     var repair = Repair()
+    var witnesses = Witnesses()
 
     // Ticks and catching up.
 
@@ -285,8 +269,8 @@ package struct RaftCore: Sendable {
         case .form(let configuration): self.raft.form(configuration)
         case .quiesced(let isQuiet): self.quiesced(isQuiet, now: now)
         case .stream(let number, let start): self.streams[number] = start
-        case .offer(let term, let metadata, let sender, let reply):
-            self.received(SnapshotOffers.Offer(term: term, metadata: metadata, sender: sender, reply: reply))
+        case .offer(let request, let sender, let reply):
+            self.received(SnapshotOffers.Offer(request: request, sender: sender, reply: reply))
         case .snapshotSent(let node, let succeeded):
             if succeeded { self.throttle.sentSnapshot(to: node, now: now) }
             self.raft.reportSnapshot(to: node, succeeded: succeeded)
@@ -299,6 +283,11 @@ package struct RaftCore: Sendable {
         case .snapshotFailed:
             self.raft.snapshotFailed()
             self.endReception()
+        case .savedWitnessState(let error): self.savedWitnessState(error)
+        case .leave(let done):
+            self.raft.prepareToStop()
+            self.witnesses.leaving = done
+        case .resume(let done): self.resume(done)
         }
     }
 
@@ -323,7 +312,7 @@ package struct RaftCore: Sendable {
         // A node that starts needs the addresses of the members, even if Raft has nothing to do yet.
         let hasNewMembers = self.raft.configurationIndex != self.sentConfigurationIndex
         if ready.isEmpty, !self.mayTruncate, !hasNewMembers { return nil }
-        var work = Work(messages: ready.messages)
+        var work = Work(messages: ready.messages, witnessState: ready.witnessState)
         if self.mayTruncate {
             self.mayTruncate = false
             work.retention = self.retention(now: now)
@@ -413,6 +402,7 @@ package struct RaftCore: Sendable {
         }
         self.updateView()
         self.addRepairActions()
+        self.finishLeaving()
         self.answerOffers()
         defer { self.actions = Actions() }
         return self.actions
@@ -525,7 +515,8 @@ package struct RaftCore: Sendable {
             let isOver = self.raft.role == .leader ? self.raft.transferTarget == nil : now > deadline
             if isOver { self.failTransfer() }
         }
-        self.tickRepair(now: now)
+        self.transferIfDamaged(now: now)
+        self.tickWitnesses(now: now)
         self.tickCapacity(now: now)
     }
 
@@ -535,7 +526,8 @@ package struct RaftCore: Sendable {
             return
         }
         var period = self.leaderless ?? LeaderlessPeriod(start: now)
-        period.record(self.raft.id, hasData: self.raft.hasValidVote)
+        let own: Configuration.Server? = self.raft.configuration[self.raft.id]
+        period.record(self.raft.id, hasData: own?.accepts(self.raft.directory) == true)
         let missing = period.report(
             by: self.raft.id, self.raft.configuration, electionTimeout: self.settings.electionTimeout, now: now)
         if let missing { self.actions.notices.append(.noMajority(missing)) }

@@ -1,3 +1,4 @@
+import DqliteEngine
 import DqliteLog
 import DqliteRaft
 
@@ -19,4 +20,20 @@ extension RaftDriver {
     }
 
     package var hasOtherCopies: Bool { self.hasOtherVoters || !self.otherCopies.isEmpty }
+
+    /// Waits until the other voters have stored two more pulses, for at most an election timeout (rule 47). Call this
+    /// before a clean stop, while the node still has its connections.
+    func leave() async {
+        let (ends, continuation) = AsyncStream.makeStream(of: Void.self)
+        self.append(.leave { continuation.finish() })
+        for await _ in ends {}
+    }
+
+    /// Ends the wait for absent voters, if this node waits.
+    func resume() async throws(EngineError) {
+        let (results, continuation) = AsyncStream.makeStream(of: Result<Void, EngineError>.self)
+        self.append(.resume { continuation.yield($0) })
+        for await result in results { return try result.get() }
+        throw .isStopping
+    }
 }

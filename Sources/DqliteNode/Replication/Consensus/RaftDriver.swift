@@ -143,7 +143,11 @@ package final class RaftDriver: Replicator {
     /// Steps down if this node is the leader, and waits for the threads of the driver and the applier.
     package func stop() {
         self.inbox.stop()
-        self.work { core, _ in core.stop() }
+        self.work { core, _ in
+            core.stop()
+            // The log finishes this save before it closes.
+            if let state = core.raft.lastWitnessState() { self.log.save(state) { _ in } }
+        }
         self.threads.join()
         self.applier.stop()
     }
@@ -262,6 +266,9 @@ package final class RaftDriver: Replicator {
             if let configuration = work.configuration { self.transport.update(configuration) }
             if !work.messages.isEmpty { self.transport.send(work.messages) }
             self.write(&core, mayWait: mayWait)
+            if let state = work.witnessState {
+                self.log.save(state) { [inbox] in inbox.append(.savedWitnessState($0)) }
+            }
             for item in work.items { self.applier.append(item) }
             if let retention = work.retention { core.truncated(self.log.truncateHead(retention), now: now) }
         }

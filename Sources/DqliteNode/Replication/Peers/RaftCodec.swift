@@ -282,10 +282,13 @@ extension RoundMark {
     private static let reservesGrowth: UInt64 = 64
     private static let urges: UInt64 = 128
     private static let isReceiving: UInt64 = 256
+    private static let hasPulse: UInt64 = 512
+    private static let isVoter: UInt64 = 1024
+    private static let isStopping: UInt64 = 2048
+    private static let dismisses: UInt64 = 4096
     /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
     private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
     private static let sizeMask: UInt64 = 0xff_ffff
-    private static let sightingSize = 32
 
     private var capacity: Capacity {
         get {
@@ -321,17 +324,11 @@ extension RoundMark {
             if self.flags & Self.readsFlags != 0 {
                 report.repair = self.flags & Self.allowsRepair != 0 ? .proceed : .wait
             }
-            self.directories.withUnsafeBytes { bytes in
-                report.sightings = (0..<bytes.count / Self.sightingSize).map { position in
-                    func word(_ number: Int) -> UInt64 {
-                        let offset = position * Self.sightingSize + number * 8
-                        return UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-                    }
-                    return Sighting(
-                        node: NodeID(word(0)), directory: word(1) == 0 ? nil : DirectoryID(rawValue: word(1)),
-                        term: Term(word(2)), index: LogIndex(word(3)))
-                }
-            }
+            report.sightings = [Sighting](directories: self.directories, pulses: self.pulses)
+            report.pulse = self.flags & Self.hasPulse != 0 ? self.pulse : nil
+            report.isVoter = self.flags & Self.isVoter != 0
+            report.isStopping = self.flags & Self.isStopping != 0
+            report.dismisses = self.flags & Self.dismisses != 0
             return report
         }
         set {
@@ -340,16 +337,14 @@ extension RoundMark {
             if newValue.repair == .proceed { self.flags |= Self.allowsRepair }
             if newValue.urges { self.flags |= Self.urges }
             self.capacity = newValue.capacity
-            var bytes: [UInt8] = []
-            bytes.reserveCapacity(newValue.sightings.count * Self.sightingSize)
-            func append(_ word: UInt64) { withUnsafeBytes(of: word.littleEndian) { bytes.append(contentsOf: $0) } }
-            for sighting in newValue.sightings {
-                append(sighting.node.rawValue)
-                append(sighting.directory?.rawValue ?? 0)
-                append(sighting.term.rawValue)
-                append(sighting.index.rawValue)
-            }
-            self.directories = bytes
+            if newValue.isVoter { self.flags |= Self.isVoter }
+            if newValue.isStopping { self.flags |= Self.isStopping }
+            if newValue.dismisses { self.flags |= Self.dismisses }
+            self.directories = newValue.sightings.directoryBytes
+            guard let pulse = newValue.pulse else { return }
+            self.flags |= Self.hasPulse
+            self.pulse = pulse
+            self.pulses = newValue.sightings.pulseBytes
         }
     }
 }

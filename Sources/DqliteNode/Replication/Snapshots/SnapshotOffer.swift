@@ -8,10 +8,13 @@ package struct SnapshotOffer: Hashable, Sendable {
     package var metadata: SnapshotMetadata
     /// The total size of the files when the copy began, in bytes.
     package var size: UInt64
+    /// The terms of the leader's committed entries.
+    var terms: TermTable
 
     init(_ begin: SnapshotBegin) throws(SnapshotError) {
         self.term = Term(begin.term)
         self.size = begin.size
+        self.terms = TermTable(bytes: begin.terms)
         do throws(Configuration.DecodingError) {
             self.metadata = SnapshotMetadata(
                 index: LogIndex(begin.lastIndex), term: Term(begin.lastTerm),

@@ -24,16 +24,18 @@ final class SnapshotSender: ChannelInboundHandler {
     ///   - source: The files to send.
     ///   - term: The term in which this node is the leader.
     ///   - metadata: The last entry that all files contain, and the cluster configuration at that entry.
+    ///   - terms: The terms of the committed entries.
     ///   - completed: Called once, on the event loop, when the snapshot is durable at the receiver or has failed.
     init(
-        source: any SnapshotSource, term: Term, metadata: SnapshotMetadata, settings: SnapshotSettings = .init(),
-        threads: DiskThreads = .shared, completed: @escaping @Sendable (Result<Void, SnapshotError>) -> Void
+        source: any SnapshotSource, term: Term, metadata: SnapshotMetadata, terms: TermTable = TermTable(),
+        settings: SnapshotSettings = .init(), threads: DiskThreads = .shared,
+        completed: @escaping @Sendable (Result<Void, SnapshotError>) -> Void
     ) {
         self.source = source
         self.begin = SnapshotBegin(
             term: term.rawValue, lastIndex: metadata.index.rawValue, lastTerm: metadata.term.rawValue,
             size: UInt64(source.size), configurationIndex: metadata.configurationIndex.rawValue,
-            configuration: metadata.configuration.encoded())
+            configuration: metadata.configuration.encoded(), terms: terms.bytes)
         self.settings = settings
         self.threads = threads
         self.completed = completed

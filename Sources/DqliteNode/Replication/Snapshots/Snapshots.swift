@@ -86,11 +86,13 @@ package final class Snapshots: Sendable {
                 "Sending a snapshot to a lagging member",
                 metadata: ["dqlite.peer": "\(node)", "dqlite.bytes": "\(source.size)", "dqlite.index": "\(start)"])
             let metadata = try member.driver.log.metadata(at: start)
+            let terms: TermTable = member.driver.inspect { $0.raft.terms }
             try member.connect(to: node).flatMap { channel in
                 member.greeter.greet(channel, expecting: node.rawValue)
             }.flatMapThrowing { channel in
                 let sender = SnapshotSender(
-                    source: source, term: term, metadata: metadata, settings: self.settings, threads: self.disk
+                    source: source, term: term, metadata: metadata, terms: terms, settings: self.settings,
+                    threads: self.disk
                 ) { self.ended(node, stream: stream, member, $0) }
                 try channel.pipeline.syncOperations.addHandler(sender)
                 let bound = NIOLoopBound(sender, eventLoop: channel.eventLoop)
@@ -151,8 +153,9 @@ package final class Snapshots: Sendable {
         let reception = Reception()
         let accept = { @Sendable (offer: SnapshotOffer, decision: EventLoopPromise<Void>) in
             let eventLoop = decision.futureResult.eventLoop
+            let request = InstallSnapshot(term: offer.term, snapshot: offer.metadata, terms: offer.terms)
             member.driver.append(
-                .offer(offer.term, offer.metadata, from: node) { isWanted in
+                .offer(request, from: node) { isWanted in
                     guard isWanted else {
                         return decision.fail(SnapshotError(.rejected, "the node does not need the snapshot"))
                     }

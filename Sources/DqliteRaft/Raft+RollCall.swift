@@ -1,0 +1,187 @@
+/// The answers of the other voters to a node that is restored or has no witness.
+struct RollCall: Sendable {
+    /// The last entry of a log. A later one belongs to a log that is more up to date (paper 5.4.1).
+    struct LogEnd: Comparable, Sendable {
+        var term: Term
+        var index: LogIndex
+
+        static func < (one: Self, other: Self) -> Bool { (one.term, one.index) < (other.term, other.index) }
+    }
+
+    struct Answer: Sendable {
+        /// When the voter last sent any message.
+        var heard: MonotonicInstant
+        /// The end of its log, or `nil` if it has sent no pre-vote.
+        var log: LogEnd?
+        var term = Term.zero
+        /// Whether it responds from another directory than the one that has its vote.
+        var isEmpty = false
+    }
+
+    var answers: [NodeID: Answer] = [:]
+    /// Whether all voters have answered, or an operator has given up on the others.
+    var isComplete = false
+
+    var newestLog: LogEnd? { self.answers.values.compactMap(\.log).max() }
+}
+
+/// The reason why a node that waits does not continue with the voters that respond.
+package enum ResumeRefusal: Error, Hashable, Sendable {
+    case noMajority
+    /// This voter responds, but has sent no pre-vote, so it may follow a leader.
+    case undecided(NodeID)
+}
+
+/// Voters that may have lost data, because they are restored or have no witness (rule 47).
+///
+/// Such a voter can still learn an upper bound of what it has promised. A node that sends a pre-vote is neither a
+/// leader nor a candidate. Once all other voters have sent one, each forgotten vote belongs to one of their terms, and
+/// each forgotten acknowledgment of a committed entry is covered by the newest of their logs.
+extension Raft {
+    /// The number of election timeouts after which a voter no longer counts as responding. A node that waits asks the
+    /// others in each one.
+    private static let timeoutsUntilAbsent = 3
+    /// The number of pulses that the cluster skips when it is resumed: those of eight years. The sightings of absent
+    /// voters belong to a history that was given up, and must not stop the cluster again when they return.
+    private static let skippedPulses: UInt64 = 1 << 24
+
+    /// Whether this node may have forgotten votes or acknowledgments.
+    var isInDoubt: Bool { self.lostState != nil || !self.hasWitness }
+
+    /// Whether this node neither votes nor campaigns for that reason.
+    var isWaiting: Bool {
+        #if PlantedDefects
+            if self.defects.contains(.needsNoWitness) { return self.isRestored }
+        #endif
+        return self.isInDoubt && !self.rollCall.isComplete
+    }
+
+    /// Returns `true` if this node may help to elect a log, because no other voter has named a newer one.
+    func maySupport(index: LogIndex, term: Term) -> Bool {
+        #if PlantedDefects
+            if self.defects.contains(.supportsAnyLog) { return true }
+        #endif
+        guard self.rollCall.isComplete, let newest = self.rollCall.newestLog else { return true }
+        return RollCall.LogEnd(term: term, index: index) >= newest
+    }
+
+    /// Records what a message says about its sender. Call this after its sightings are processed.
+    mutating func hear(_ message: Message, from sender: NodeID) {
+        let server: Configuration.Server? = self.configuration[sender]
+        var isVoter: Bool = message.report.isVoter
+        switch message {
+        case .appendEntries: isVoter = true
+        case .requestVote(let request): isVoter = isVoter || self.configuration.isVoter(sender, in: request.directory)
+        case .requestVoteResult(let result):
+            isVoter = isVoter || self.configuration.isVoter(sender, in: result.directory)
+        case .appendEntriesResult, .installSnapshot, .timeoutNow: return
+        }
+        if message.report.pulse.map({ isVoter && $0 + 1 >= self.durablePulse }) ?? true { self.hasWitness = true }
+        guard self.isInDoubt else {
+            self.rollCall = RollCall()
+            return
+        }
+        guard server?.role == .voter else { return }
+        var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
+        answer.heard = self.now
+        answer.isEmpty = !isVoter
+        if isVoter, case .requestVote(let request) = message, request.preVote, request.lastLogTerm < request.term {
+            // Each pre-vote is a bound, and the lowest one excludes the fewest candidates.
+            let end = RollCall.LogEnd(term: request.lastLogTerm, index: request.lastLogIndex)
+            answer.log = min(end, answer.log ?? end)
+            answer.term = max(answer.term, Term(request.term.rawValue - 1))
+        }
+        self.rollCall.answers[sender] = answer
+        if !self.rollCall.isComplete, self.unansweredVoters.isEmpty { self.completeRollCall() }
+    }
+
+    /// An empty directory has nothing newer. But if this node has lost entries too, that was their last copy.
+    private var unansweredVoters: [NodeID] {
+        self.configuration.voters.filter { voter in
+            let answer: RollCall.Answer? = self.rollCall.answers[voter]
+            return voter != self.id && answer?.log == nil && !(answer?.isEmpty == true && self.lostState == nil)
+        }
+    }
+
+    private mutating func completeRollCall() {
+        self.rollCall.isComplete = true
+        // A leader that the node has followed so far may have been replaced.
+        self.pulse.caughtUp = nil
+        let highest: Term = self.rollCall.answers.values.map(\.term).max() ?? .zero
+        if highest > self.term { self.becomeFollower(term: highest, leader: nil) }
+        // The node may have voted in this term. A vote for itself keeps it from doing that again.
+        if highest == self.term, self.hardState.vote == nil { self.hardState.vote = self.id }
+    }
+
+    /// Makes this node an ordinary voter again once it has everything that it may have lost.
+    mutating func endRollCall() {
+        guard self.rollCall.isComplete, self.hasCaughtUpOnce, self.lostState.map(self.hasReached) ?? true else {
+            return
+        }
+        self.endDoubt()
+    }
+
+    mutating func endDoubt() {
+        self.lostState = nil
+        self.hasWitness = true
+        self.rollCall = RollCall()
+    }
+
+    // MARK: Waiting
+
+    /// The answers of the voters that respond now with their data.
+    private var presentAnswers: [NodeID: RollCall.Answer] {
+        let limit: Duration = self.settings.electionTimeout * Self.timeoutsUntilAbsent
+        return self.rollCall.answers.filter {
+            !$1.isEmpty && self.now - $1.heard <= limit && self.configuration.isVoter($0)
+        }
+    }
+
+    private var isMajorityPresent: Bool {
+        Quorum.isMajority(self.presentAnswers.count + 1, of: self.configuration.voters.count)
+    }
+
+    /// The voters that may have newer data than this node and those that respond.
+    private var missingVoters: [NodeID] {
+        guard self.isInDoubt, self.role != .leader, self.configuration.isVoter(self.id, in: self.directory) else {
+            return []
+        }
+        guard self.rollCall.isComplete else { return self.unansweredVoters }
+        let own = RollCall.LogEnd(term: self.log.lastTerm, index: self.log.lastIndex)
+        let best: RollCall.LogEnd = self.presentAnswers.values.compactMap(\.log).reduce(own, max)
+        return self.configuration.voters.filter { self.rollCall.answers[$0]?.log ?? own > best }
+    }
+
+    /// The voters for which this node waits, although a majority responds, and none of them has a leader.
+    package var awaitedVoters: [NodeID] {
+        let missing: [NodeID] = self.missingVoters
+        guard !missing.isEmpty, self.leaderSilence > self.settings.electionTimeout else { return [] }
+        return self.isMajorityPresent && self.presentAnswers.values.allSatisfy { $0.log != nil } ? missing : []
+    }
+
+    /// Continues with the voters that respond now, and gives up the writes that only the others have. Does nothing if
+    /// this node waits for nobody.
+    ///
+    /// - Returns: The voters that the node has given up.
+    @discardableResult
+    package mutating func resume() throws(ResumeRefusal) -> [NodeID] {
+        self.checkInvariants()
+        defer { self.checkInvariants() }
+        let missing: [NodeID] = self.missingVoters
+        guard !missing.isEmpty, self.leader == nil || self.leaderSilence > self.settings.electionTimeout else {
+            return []
+        }
+        guard self.isMajorityPresent else { throw .noMajority }
+        let present: [NodeID: RollCall.Answer] = self.presentAnswers
+        if let voter = present.filter({ $1.log == nil }).keys.min() { throw .undecided(voter) }
+        self.rollCall.answers = present
+        self.completeRollCall()
+        // The next leader takes a pulse that it has seen.
+        let goal = Sighting(
+            node: self.id, directory: self.directory, pulse: self.highestPulse + Self.skippedPulses, term: .zero,
+            index: .zero)
+        self.lostState = goal
+        self.remember(goal)
+        return missing
+    }
+}
