@@ -56,6 +56,7 @@
             case .status: [(StatusRequest(), .neighbor)]
             case .listDatabases: [(ListDatabasesRequest(), .neighbor)]
             case .verify: [(VerifyRequest(), .administrator)]
+            case .resumeCluster: [(ResumeClusterRequest(), .administrator)]
             case .raiseVersion: [(RaiseVersionRequest(), .administrator)]
             case .listSessions: [(ListSessionsRequest(), .administrator)]
             case .listCosts: [(ListCostsRequest(), .administrator)]

@@ -47,6 +47,11 @@ extension NodeState {
         case .verify(let verify): return self.verify(verify)
         case .listDatabases: return self.listDatabases()
         case .raiseVersion: return self.raiseVersion()
+        case .resumeCluster:
+            return self.administer { node throws(EngineError) in
+                try await node.resume()
+                return .empty(EmptyResponse())
+            }
         case .upload(let upload): return self.upload(upload.piece)
         case .describe(let describe):
             guard describe.format == 0 else {

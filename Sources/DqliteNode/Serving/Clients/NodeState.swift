@@ -16,6 +16,7 @@ protocol Administration: Sendable {
 
     func change(_ change: ClusterChange) async throws(EngineError)
     func raiseVersion() async throws(EngineError)
+    func resume() async throws(EngineError)
     func reportCopy(_ request: VerifyRequest) async throws(EngineError) -> CopyReport
     func reportStatus() async throws(EngineError) -> NodeReport
 }

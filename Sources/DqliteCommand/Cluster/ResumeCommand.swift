@@ -1,0 +1,23 @@
+import ArgumentParser
+import DqliteClient
+
+/// `dqlite resume`, which ends the wait of a cluster for absent voters.
+struct ResumeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "resume", abstract: "Let a cluster that waits for an absent voter continue without it.",
+        discussion: """
+            A cluster waits if an absent voter may have newer data than those that run, and "dqlite status" then names \
+            it. Start that voter if you can, because this command loses the writes that only it has. If it returns \
+            later with such writes, it stops and keeps them.
+
+            A majority of the voters must be running. If the cluster has a leader, nothing changes.
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+
+    func run() async throws {
+        let absent: [DqliteClusterStatus.Member] = try await self.cluster.withCluster { try await $0.resume() }
+        guard !absent.isEmpty else { return try show("The cluster has a leader, and waits for no node.\n") }
+        try show("The cluster continues without \(absent.map { "node " + $0.name }.joined(separator: " and ")).\n")
+    }
+}

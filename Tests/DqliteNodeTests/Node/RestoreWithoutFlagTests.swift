@@ -1,0 +1,110 @@
+import DqliteClient
+import DqliteProtocol
+import DqliteRaft
+import DqliteTesting
+import Foundation
+import Logging
+import Synchronization
+import TestSupport
+import TestTraits
+import Testing
+
+@testable import DqliteNode
+
+/// Tests whole nodes of which one returns from a disk snapshot without `--restored` (rule 47).
+@Suite(.exclusive, .timeLimit(.minutes(3))) struct RestoreWithoutFlagTests {
+    private struct Scene {
+        let cluster: DqliteTestCluster
+        let client: DqliteClient
+        let administration: DqliteCluster
+        let addresses: [DqliteAddress]
+        let log: RecordedLog
+
+        var rows: [Int] {
+            get async throws { try await self.client.query("SELECT n FROM t ORDER BY n").decode(Int.self).collect() }
+        }
+
+        func hasLogged(_ text: String) -> Bool {
+            self.log.events.withLock { $0.contains { "\($0.message) \($0.metadata)".contains(text) } }
+        }
+    }
+
+    /// Node 3 stops. Nodes 1 and 2 store row 2 and fail. Node 2 is restored, and starts beside node 3.
+    private func withWait(copiesFirst: Bool, _ body: (Scene) async throws -> Void) async throws {
+        let log = RecordedLog()
+        let logger = Logger(label: "test") { _ in log }
+        let path = Mutex("")
+        let migrations = DqliteMigrations([DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")])
+        try await DqliteTestCluster.with(migrations: migrations, logger: logger) { configuration in
+            if configuration.id == 2 { path.withLock { [directory = configuration.dataDirectory] in $0 = directory } }
+        } _: { cluster, client in
+            let (files, directory, addresses) = (FileManager.default, path.withLock { $0 }, cluster.addresses)
+            try await client.execute("INSERT INTO t VALUES (1)")
+            try await cluster.waitUntilEqual()
+            if !copiesFirst { await cluster.stop(3) }
+            await cluster.stop(2)
+            try files.copyItem(atPath: directory, toPath: directory + ".copy")
+            try await cluster.start(2)
+            if copiesFirst {
+                try await client.execute("INSERT INTO t VALUES (1) ON CONFLICT DO UPDATE SET n = 1")
+                try await cluster.waitUntilEqual()
+                await cluster.stop(3)
+            }
+            try await client.execute("INSERT INTO t VALUES (2)")
+            try await cluster.waitUntilEqual()
+            cluster.kill(1)
+            await cluster.stop(2)
+            try files.removeItem(atPath: directory)
+            try files.moveItem(atPath: directory + ".copy", toPath: directory)
+            try await cluster.start(2)
+            try await cluster.start(3)
+
+            let administration = DqliteCluster(members: addresses, logger: logger)
+            let scene = Scene(
+                cluster: cluster, client: client, administration: administration, addresses: addresses, log: log)
+            let advice =
+                "for node 1 at \(addresses[0]), which may have newer data; start it; if it cannot return, run "
+                + #""dqlite resume", which loses the writes that only it has"#
+            try await eventually {
+                try #require(cluster.ids.allSatisfy { cluster.node($0)?.status?.isServing != true })
+                return scene.hasLogged("Waiting " + advice)
+            }
+            #expect(try await administration.status().summary.contains(advice))
+            try await body(scene)
+        }
+    }
+
+    @Test(arguments: [false, true]) func clusterWaitsForVoterWithAllRows(copiesFirst: Bool) async throws {
+        try await self.withWait(copiesFirst: copiesFirst) { scene in
+            let report = try #require(await scene.cluster.node(2)?.report())
+            let samples = try #require(Figure.all.first { $0.label == "dqlite_member_awaited" }).samples(report)
+            #expect(samples.filter { $0.value == 1 }.map(\.member) == [scene.addresses[0].description])
+            try await scene.cluster.start(1)
+            #expect(try await scene.rows == [1, 2])
+            #expect(try await scene.administration.resume().isEmpty)
+        }
+    }
+
+    @Test func absentVoterKeepsTheRowsThatResumeGivesUp() async throws {
+        try await self.withWait(copiesFirst: true) { scene in
+            #expect(try await scene.administration.resume().map(\.id) == [1])
+            try await scene.client.execute("INSERT INTO t VALUES (3)")
+            // The node may stop before it is ready.
+            try? await scene.cluster.start(1)
+            try await eventually { scene.hasLogged("keep this node's data") }
+            try await scene.client.execute("INSERT INTO t VALUES (4)")
+            #expect(try await scene.rows == [1, 3, 4])
+        }
+    }
+
+    @Test func resumeRefusesWithoutMajority() async throws {
+        try await DqliteTestCluster.with(migrations: DqliteMigrations([])) { cluster, _ in
+            let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            let administration = DqliteCluster(members: cluster.addresses, logger: logger)
+            cluster.kill(1)
+            cluster.kill(2)
+            let error = await #expect(throws: DqliteError.self) { try await administration.resume() }
+            #expect(error?.message?.contains("no node waits for an absent voter") == true)
+        }
+    }
+}
