@@ -32,6 +32,9 @@ import Testing
         @Test(arguments: [.acknowledgesBeforeDurable, .usesCommittedConfiguration] as [Defect])
         func simulationFindsDefectPlantedInRaft(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
 
+        @Test(arguments: [.needsNoWitness, .supportsAnyLog, .stopsWithoutPulses, .pulsesWithoutRound] as [Defect])
+        func drillFindsDefect(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
+
         @Test(
             arguments: [.leaseJudgedAtTick, .overlayBeforeOwnEntry, .checkpointBeyondDurable, .snapshotWithoutIntent]
                 as [Defect])

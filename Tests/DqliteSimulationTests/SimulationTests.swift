@@ -15,6 +15,7 @@ import Testing
         var plan = Trial.plan(seed: seed, defect: nil, usesEngine: usesEngine, reduction: Reduction(duration: duration))
         // Most transfers fail while there are other faults, and these runs are short.
         plan.transferInterval = .seconds(1)
+        plan.hasDrill = false
         // Few plans have frequent pauses.
         if seed.isMultiple(of: 2) { plan.crashes.pauseInterval = .seconds(2) }
         var trial = Trial(seed: seed, plan: plan)
@@ -51,6 +52,7 @@ import Testing
                 var plan = Plan(seed: seed)
                 plan.voters = 3
                 plan.usesConnections = true
+                plan.hasDrill = false
                 plan.duration = .seconds(10)
                 plan.network.attackInterval = .milliseconds(500)
                 plan.crashes.interval = .seconds(1)
@@ -98,6 +100,19 @@ import Testing
         for event in ["damaged logs replaced", "damaged databases replaced", "restored disks"] {
             #expect(counts[event, default: 0] > 0 || seeds.count < 4, "no \(event)")
         }
+    }
+
+    @Test func restoresWithoutFlagLoseNoWrite() async {
+        let results = await onOwnThread {
+            (1...(Self.variable("TRIALS") ?? 8)).map { seed in
+                var plan = Defect.drills
+                plan.voters = seed.isMultiple(of: 4) ? 5 : 3
+                var trial = Trial(seed: seed, plan: plan)
+                return trial.run()
+            }
+        }
+        for result in results { #expect(result.violation == nil, "\(result)") }
+        #expect(results.count { $0.counts.keys.contains { $0.hasPrefix("restores without a flag") } } >= 3)
     }
 
     @Test func databasesChangeTheirSizeWhileNodesNeedSnapshots() async {

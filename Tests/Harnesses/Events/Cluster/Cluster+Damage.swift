@@ -58,11 +58,17 @@ extension Cluster {
         }
     }
 
-    /// Returns `true` if a directory that has lost data, and whose log ends at `lastIndex`, cannot take part in an
-    /// election: every other member has seen it in a later state. This is the limit of rule 47.
-    private func isWitnessed(_ host: Host, lastIndex: LogIndex) -> Bool {
-        self.hosts.prefix(self.plan.voters).allSatisfy { other in
-            other === host || other.node?.raft.sightedIndex(of: host.id, in: host.identity) ?? .zero > lastIndex
+    /// Returns `true` if a directory that has lost data cannot take part in an election, because every other member has
+    /// saved a later state of it. Under random faults, no time shows whether a restore is outside the residual of rule
+    /// 47. ``restoreWithoutFlag(_:)`` covers the others.
+    private func isExposed(_ host: Host, _ log: SteppedLog) -> Bool {
+        let pulse: UInt64 = log.witnessState.flatMap { $0.directory == host.identity ? $0.pulse : nil } ?? 0
+        return self.hosts.prefix(self.plan.voters).allSatisfy { other in
+            if other === host { return true }
+            guard other.isIntact, let state = other.witnessState, state.directory == other.identity,
+                let sighting = state.sightings.first(where: { $0.node == host.id && $0.directory == host.identity })
+            else { return false }
+            return (sighting.pulse, sighting.index) > (pulse, log.lastIndex)
         }
     }
 
@@ -80,21 +86,12 @@ extension Cluster {
             }
         }
         guard host.reliesOnWitnesses else { return }
-        if self.isWitnessed(host, lastIndex: log.lastIndex) {
+        if host.isOutsideResidual || self.isExposed(host, log) {
             return self.checks.count("starts that rely on witnesses")
         }
         self.trace(host.id, "starts with --restored")
         self.checks.count(host.isDamaged ? "unnoticed losses of a log without witnesses" : "starts with --restored")
         host.renew(DirectoryID(rawValue: self.random.next()))
-    }
-
-    /// Restarts nodes that do not know yet that they have lost data, if their witnesses have crashed.
-    func watchWitnesses() {
-        for host in self.hosts where host.reliesOnWitnesses {
-            guard let raft = host.node?.raft, !raft.isRestored, !self.isWitnessed(host, lastIndex: raft.lastIndex)
-            else { continue }
-            self.crash(host, power: false)
-        }
     }
 
     // MARK: Damaged files
@@ -130,6 +127,7 @@ extension Cluster {
         let (name, other) = (self.random.pick(files.keys.sorted()), self.random.pick(files.keys.sorted()))
         self.count(damage, to: name, kind: "log files", on: host)
         host.isDamaged = true
+        if [name, other].contains(where: { $0.hasPrefix("witness") }) { host.mayHaveLostPulse = true }
         switch damage {
         case .changed, .shortened: disk.overwrite(name, with: self.spoiled(files[name] ?? [], damage))
         case .deleted: disk.overwrite(name, with: nil)
@@ -182,12 +180,11 @@ extension Node {
         }
         guard self.host.reliesOnWitnesses else { return }
         let raft = self.raft
-        if raft.role == .follower, raft.leader != nil, !raft.isRestored, raft.term(at: raft.commitIndex) == raft.term,
+        if raft.leader != nil, !raft.isRestored, raft.term(at: raft.commitIndex) == raft.term,
             raft.durableIndex >= min(self.host.promisedLog.lastIndex, self.cluster.checks.committedIndex)
         {
             self.host.reliesOnWitnesses = false
-        } else {
-            self.cluster.watchWitnesses()
+            self.host.isOutsideResidual = false
         }
     }
 }

@@ -97,9 +97,10 @@ extension Cluster {
     private func crashSome() {
         let isMass = self.random.happens(onceIn: self.plan.crashes.massCrashes)
         let power = !self.random.happens(onceIn: self.plan.crashes.kills)
+        let isClean: Bool = self.random.happens(onceIn: self.plan.crashes.cleanStops)
         let victim = self.victim()
         for host in self.hosts where host === victim || (isMass && self.random.once(in: 2)) {
-            self.crash(host, power: power)
+            if isClean { self.stop(host) } else { self.crash(host, power: power) }
         }
     }
 

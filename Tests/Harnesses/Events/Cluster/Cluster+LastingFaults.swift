@@ -17,7 +17,10 @@ extension Cluster {
 
     /// Gives a minority of the voters lasting faults, and checks that the others commit writes. Call this after all
     /// other faults have stopped.
-    func requireProgress(despiteMinorityOf voters: [Host]) {
+    ///
+    /// - Parameter mayWait: Whether the majority may wait for the minority (rule 47). An operator then resumes it,
+    ///   which must lose nothing, because no disk was restored.
+    func requireProgress(despiteMinorityOf voters: [Host], mayWait: Bool) {
         let leader = self.leader
         var victims = voters.shuffled(using: &self.random)
         if self.random.once(in: 2) { victims = victims.filter { $0 === leader } + victims.filter { $0 !== leader } }
@@ -28,6 +31,11 @@ extension Cluster {
         self.run(until: self.now + .seconds(6))
         let (start, before) = (self.now, self.checks.counts["transactions", default: 0])
         while !self.checks.hasViolation, self.checks.counts["transactions", default: 0] < before + 5 {
+            for host in voters where mayWait && host.lastingFault == nil {
+                guard let node = host.node, !node.raft.awaitedVoters.isEmpty else { continue }
+                self.trace(host.id, "is resumed")
+                host.run(node) { node.driver.append(.resume { _ in }) }
+            }
             if !self.serveClients(since: start, limit: self.plan.convergence * 2) {
                 let faults = victims.map { "node \($0.id) is \($0.lastingFault.map { "\($0)" } ?? "")" }
                 self.checks.report("a healthy majority commits no writes while \(faults.joined(separator: " and "))")

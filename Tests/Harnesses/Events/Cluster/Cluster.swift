@@ -146,10 +146,11 @@ final class Cluster: @unchecked Sendable {
         guard self.hosts.indices.contains(other) else { return }
         let arrivals = self.network.arrivals(
             from: one, to: other, at: self.now, plan: self.plan.network, random: &self.random)
+        let restores: Int = self.hosts[other].restores
         for arrival in arrivals {
             self.queue.add(at: arrival) { [unowned self] in
                 let host = self.hosts[other]
-                guard let node = host.node else { return }
+                guard let node = host.node, host.restores == restores else { return }
                 host.run(node) { node.driver.received(message, from: from) }
             }
         }
@@ -304,7 +305,33 @@ final class Cluster: @unchecked Sendable {
         changeDisks()
         self.restart(host, power: power)
         if !power { self.reportRefusals() }
-        self.watchWitnesses()
+    }
+
+    /// Stops a process as SIGTERM does: it transfers its leadership, and waits for two pulses (rule 47).
+    ///
+    /// - Parameter stopped: Receives the time for which the node has waited for the pulses.
+    func stop(_ host: Host, stopped: @escaping (VirtualTime) -> Void = { _ in }) {
+        guard let node = host.node, !exchange(&node.isStopping, with: true) else { return }
+        self.trace(host.id, "begins to stop")
+        // The simulation runs one event at a time.
+        nonisolated(unsafe) let stopped: (VirtualTime) -> Void = stopped
+        @Sendable func leave() {
+            let start: VirtualTime = self.now
+            node.driver.append(
+                .leave {
+                    node.after(.zero) {
+                        self.checks.count("clean stops")
+                        node.inProgress[Node.IOQueue.witness.rawValue].take()?()
+                        node.endsCleanly = true
+                        self.crash(node.host, power: false)
+                        stopped(self.now - start)
+                    }
+                })
+        }
+        host.run(node) {
+            guard node.leadingTerm != nil else { return leave() }
+            node.driver.append(.change(.transfer(nil)) { _ in node.after(.zero, leave) })
+        }
     }
 
     func replaceDisks(of host: Host) {
@@ -378,6 +405,7 @@ extension Node {
             + "\(self.storage.firstIndex)…\(raft.lastIndex), durable \(raft.durableIndex), "
             + "committed \(raft.commitIndex), applied \(self.database.applied)"
             + (raft.isDamaged ? " (damaged)" : "") + (raft.isRestored ? " (restored)" : "")
+            + ", pulse \(raft.durablePulse)" + (raft.awaitedVoters.isEmpty ? "" : ", awaits \(raft.awaitedVoters)")
             + (self.database.isOpen ? "" : " (not readable yet)")
             + ", checkpoints [\(checkpoints.joined(separator: "; "))], members [\(members)]"
             + (followers.isEmpty ? "" : ", followers [\(followers.joined(separator: ", "))]")

@@ -21,6 +21,7 @@ extension Defect {
         case .snapshotWithoutRecord: Self.slowSnapshots
         case .releasesTooMuch: Self.slowCheckpoints
         case .keepsIdentity: Self.lostDisks
+        case .needsNoWitness, .supportsAnyLog, .stopsWithoutPulses, .pulsesWithoutRound: Self.drills
         case .skipsVerification: Self.damagedDatabases
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
@@ -43,6 +44,19 @@ extension Defect {
         plan.network.delay = .milliseconds(2)...(.milliseconds(16))
         plan.crashes.massCrashes = 4
         plan.crashes.kills = 0
+        return plan
+    }
+
+    /// Only a drill, with few clients.
+    static var drills: Plan {
+        var plan = Self.quick
+        plan.duration = .milliseconds(500)
+        plan.hasDrill = true
+        plan.clients = 2
+        plan.thinkTime = .milliseconds(10)...(.milliseconds(60))
+        plan.network.delay = .microseconds(200)...(.milliseconds(2))
+        plan.storage.step = .microseconds(100)...(.milliseconds(2))
+        plan.raft.pulseInterval = .seconds(1)
         return plan
     }
 

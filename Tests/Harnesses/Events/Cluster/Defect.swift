@@ -9,6 +9,8 @@ package enum Defect: String, CaseIterable, Sendable {
     case votesAfterStart
     /// A follower whose connection to the leader is refused votes before its promise has ended (rule 64).
     case suspicionEndsPromise
+    /// Restored directories: rule 47.
+    case needsNoWitness, supportsAnyLog, stopsWithoutPulses, pulsesWithoutRound
     /// A node that has lost its disks votes as if it still had them (rule 26).
     case keepsIdentity
     /// A node that restarts with a shorter election timeout forgets its earlier promises to leaders (rule 28).
@@ -96,6 +98,10 @@ package enum Defect: String, CaseIterable, Sendable {
             case .leaseAfterTimeoutNow: .leaseAfterTimeoutNow
             case .trustsSnapshots: .trustsSnapshots
             case .suspicionEndsPromise: .suspicionEndsPromise
+            case .needsNoWitness: .needsNoWitness
+            case .supportsAnyLog: .supportsAnyLog
+            case .stopsWithoutPulses: .stopsWithoutPulses
+            case .pulsesWithoutRound: .pulsesWithoutRound
             default: []
             }
         }

@@ -32,6 +32,14 @@ final class Host {
     private(set) var hasLostData = false
     /// Whether the disks have lost data without getting a new identity, and the node has not caught up yet.
     var reliesOnWitnesses = false
+    /// Whether the times of a restore show that rule 47 covers it, whatever the disks of the others contain.
+    var isOutsideResidual = false
+    /// Whether the files with the pulse were damaged, so that the node may look restored.
+    var mayHaveLostPulse = false
+    /// The number of restores. Each takes longer than any message to the machine.
+    private(set) var restores = 0
+    /// The state that the log had saved when the last process ended.
+    private var savedWitnessState: WitnessState?
     var lastingFault: LastingFault?
     /// Whether the machine is running, even if the node's process is not.
     var hasPower = true
@@ -52,6 +60,9 @@ final class Host {
     var disks: [SimulatedDisk] { [self.logDisk, self.files.disk] }
     var isPaused: Bool { self.deferred != nil }
     var isIntact: Bool { !self.isDamaged && !self.reliesOnWitnesses && self.node?.raft.isRestored != true }
+
+    /// The pulse and the sightings on the disks.
+    var witnessState: WitnessState? { self.node.map(\.storage.witnessState) ?? self.savedWitnessState }
 
     /// Lets other programs take all disk space but this many bytes for the log and for the databases.
     func fillDisks(logCapacity: Int, databaseSpace: Int) {
@@ -77,6 +88,7 @@ final class Host {
     /// Gives the disks a new identity, whose vote does not count until the node has caught up.
     func renew(_ identity: DirectoryID) {
         self.identity = identity
+        self.savedWitnessState = nil
         (self.hasLostData, self.reliesOnWitnesses) = (false, false)
     }
 
@@ -86,6 +98,8 @@ final class Host {
     /// Restores earlier contents of the disks.
     func restore(_ copies: [[String: [UInt8]]]) {
         for (disk, copy) in zip(self.disks, copies) { disk.files = copy }
+        self.restores += 1
+        self.savedWitnessState = nil
         self.directory.loseInstallation()
         self.promisedLog.checkpoint = CheckpointProgress()
         self.lostData()
@@ -128,6 +142,7 @@ final class Host {
     func end() {
         if let node = self.node {
             let lost = self.reliesOnWitnesses ? self.promisedLog.lastIndex : .zero
+            self.savedWitnessState = node.storage.witnessState
             self.promisedLog = PromisedLog(node.storage.log)
             self.promisedLog.lastIndex = max(self.promisedLog.lastIndex, lost)
         }

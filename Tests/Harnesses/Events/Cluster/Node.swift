@@ -10,7 +10,7 @@ import TestSupport
 /// `@unchecked Sendable`: A simulation runs one event at a time.
 final class Node: @unchecked Sendable {
     /// Serial queues for disk operations.
-    enum IOQueue: Int, CaseIterable { case term, log, file, transfer, installation }
+    enum IOQueue: Int, CaseIterable { case term, witness, log, file, transfer, installation }
 
     unowned let cluster: Cluster
     let host: Host
@@ -27,6 +27,9 @@ final class Node: @unchecked Sendable {
     var installer: Fiber?
     private(set) var isAlive = true
     private(set) var isEnding = false
+    /// Whether the process has been asked to stop, and whether it has waited for its pulses and saves its last state.
+    var isStopping = false
+    var endsCleanly = false
     /// The term in which this node is the leader, or `nil` if it is not.
     private(set) var leadingTerm: Term?
     /// The time until which the driver's thread sleeps, and the time at which an event will wake it.
@@ -197,7 +200,7 @@ final class Node: @unchecked Sendable {
 
     private func noticed(_ notice: RaftCore.Notice) {
         self.cluster.checks.count("notices \("\(notice)".prefix { $0 != "(" })")
-        guard case .restored(self.id, _) = notice, !self.host.hasLostData else { return }
+        guard case .restored(self.id, _) = notice, !self.host.hasLostData, !self.host.mayHaveLostPulse else { return }
         self.cluster.checks.report("node \(self.id) raises a false alarm: it has lost data")
     }
 

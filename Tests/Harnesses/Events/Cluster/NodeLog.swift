@@ -66,6 +66,7 @@ final class NodeLog: MemberLog, @unchecked Sendable {
 
     var status: Log.Status { self.log.status }
     var hardState: HardState { self.log.hardState }
+    var witnessState: WitnessState? { self.log.witnessState }
     var firstIndex: LogIndex { self.log.firstIndex }
     var lastIndex: LogIndex { self.log.lastIndex }
     var durableIndex: LogIndex { self.log.durableIndex }
@@ -118,6 +119,18 @@ final class NodeLog: MemberLog, @unchecked Sendable {
         // No write has the number zero.
         self.retry = { completion(.success(0)) }
         throw .queueFull
+    }
+
+    func save(_ state: WitnessState, completion: @escaping @Sendable (LogError?) -> Void) {
+        func save() -> LogError? {
+            do throws(LogError) { try self.log.save(state) } catch { return error }
+            return nil
+        }
+        if self.node.isAlive {
+            self.node.work(on: .witness, save, then: completion)
+        } else if self.node.endsCleanly {
+            completion(save())
+        }
     }
 
     private func accepts(

@@ -58,6 +58,8 @@ package struct Plan: Sendable {
         package var massCrashes = 4
         /// One in n crashes ends only the process, while its machine keeps running.
         package var kills = 3
+        /// One in n crashes is a clean stop instead.
+        package var cleanStops = 0
         /// After one in n crashes, the machine restarts with a new address.
         package var moves = 0
         /// The time between faults that replace a voter's disks with empty ones.
@@ -119,6 +121,8 @@ package struct Plan: Sendable {
     package var partPages: Int?
     /// Whether a minority of the voters has a fault that does not end, after all other faults have stopped.
     package var hasLastingFault = false
+    /// Whether the run ends with a restore without a flag, or a power loss after which only a majority returns.
+    package var hasDrill = false
     /// How long it takes to apply committed entries.
     package var applyDelay: ClosedRange<VirtualTime> = .zero...(.milliseconds(1))
     package var slowApplyDelay: ClosedRange<VirtualTime> = .milliseconds(5)...(.milliseconds(200))
@@ -163,6 +167,7 @@ package struct Plan: Sendable {
         settings.maximumApplyingSize = 16 << 10
         settings.maximumCacheSize = 8 << 10
         settings.catchUpTicks = 50
+        settings.pulseInterval = .seconds(2)
         return settings
     }
 
@@ -275,6 +280,9 @@ extension Plan {
                 self.remove(fault)
             }
         }
+        self.raft.pulseInterval = self.raft.tickInterval * self.raft.electionTicks * random.pick([2, 2, 5, 15])
+        self.crashes.cleanStops = random.pick([0, 2, 5])
+        self.hasDrill = random.once(in: 2)
     }
 
     /// Makes the machines fast and the tenants busy, so that their databases change many times between two faults,

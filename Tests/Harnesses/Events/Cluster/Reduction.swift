@@ -5,7 +5,7 @@ extension Plan {
     package enum Fault: String, CaseIterable, Sendable {
         case loss, duplication, lateness, partitions, flaps, slowness, diskErrors, fullDisks, lostDisks, crashes
         case restoredDisks, pauses, drift, transfers, membershipChanges, bandwidth, attacks, moves, damage
-        case tenants
+        case tenants, drills, cleanStops
     }
 
     /// Disables a kind of fault.
@@ -26,6 +26,8 @@ extension Plan {
         case .damage: self.storage.damageInterval = nil
         case .lostDisks: self.crashes.lostDiskInterval = nil
         case .restoredDisks: self.crashes.restoredDiskInterval = nil
+        case .drills: self.hasDrill = false
+        case .cleanStops: self.crashes.cleanStops = 0
         case .crashes: self.crashes.interval = nil
         case .pauses: self.crashes.pauseInterval = nil
         case .drift: self.crashes.clockDrift = 0

@@ -51,6 +51,7 @@ package struct Trial {
         cluster.run(until: cluster.plan.duration)
         if !cluster.checks.hasViolation, cluster.plan.hasLastingFault { self.survive() }
         if self.continues { self.converge() }
+        if self.continues, cluster.plan.hasDrill, cluster.drill(), self.continues { self.converge() }
         if self.continues { self.readAll() }
         if !cluster.checks.hasViolation { self.checkHistory() }
         if self.continues { self.checkDatabases() }
@@ -69,6 +70,8 @@ package struct Trial {
     private mutating func survive() {
         let cluster = self.cluster
         var voters = Array(cluster.hosts.prefix(cluster.plan.voters))
+        // Some voters may have left long ago, and others may be about to start.
+        let mayWait: Bool = cluster.hasFixedVoters
         if cluster.hasFixedVoters {
             cluster.stopFaults()
         } else {
@@ -77,7 +80,7 @@ package struct Trial {
             voters = cluster.hosts.filter { raft.configuration.isVoter($0.id) }
             cluster.resumeClients()
         }
-        cluster.requireProgress(despiteMinorityOf: voters)
+        cluster.requireProgress(despiteMinorityOf: voters, mayWait: mayWait)
     }
 
     /// Stops all faults and waits until the cluster has recovered: there is a leader, clients get responses, and all

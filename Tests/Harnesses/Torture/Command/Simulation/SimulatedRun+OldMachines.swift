@@ -4,7 +4,7 @@ import NodeProcess
 import TestSupport
 import TortureChecks
 
-/// Machines that a cluster no longer uses, and that an operator starts anyway (rules 75 and 83).
+/// Machines that a cluster no longer uses, and that an operator starts anyway (rules 47, 75, and 83).
 extension SimulatedRun {
     /// A voter moves to another port and back. Each time, the directory that it has left behind starts beside a voter
     /// that lacks a write. A third move fails.
@@ -141,6 +141,41 @@ extension SimulatedRun {
         for mark in marks { await self.requireMark(mark) }
     }
 
+    /// A voter leaves, and the others take a write and fail. One of them returns from a disk snapshot without a flag.
+    /// The snapshot is just outside the residual of rule 47, so the cluster must wait for the third voter.
+    func surviveRestoredVoter(_ random: inout SeededRandom) async throws {
+        await self.requireRecovery()
+        let (cluster, path) = (self.cluster, self.cluster.directory + "/snapshot")
+        let order = SimulationPlan.founders.shuffled(using: &random)
+        let (leaver, restored, absent) = (order[0], order[1], order[2])
+        let (stopsCleanly, copiesFirst) = (random.once(in: 2), random.once(in: 2))
+        let gap: Duration = stopsCleanly ? .milliseconds(500) : .seconds(30) * cluster.plan.clockError + .seconds(2)
+        if copiesFirst {
+            try await cluster.takeSnapshot(of: restored, at: path)
+            await pause(gap)
+        }
+        await cluster.hold(leaver, cleanly: stopsCleanly)
+        if !copiesFirst {
+            // Only the time in which the other two work counts.
+            _ = await self.writeMark(through: [restored, absent])
+            await pause(gap)
+            try await cluster.takeSnapshot(of: restored, at: path)
+        }
+        let mark = await self.writeMark(through: [restored, absent])
+        await cluster.hold([restored, absent])
+        try await cluster.restoreSnapshot(of: restored, from: path)
+        await cluster.letStart([leaver, restored])
+        await self.require("the status does not name the absent voter", within: .seconds(60)) {
+            let status = try await cluster.administration.status()
+            if status.leader != nil { return cluster.report(.lost, "a restored voter has elected a leader") }
+            guard status.summary.contains("waits for node \(absent) ") else { throw HarnessFailure(status.summary) }
+        }
+        await cluster.count(.restoredVoter)
+        await cluster.letStart([absent])
+        await self.requireRecovery()
+        await self.requireMark(mark)
+    }
+
     private func writeMark(through numbers: [Int]) async -> String {
         let mark = "<mark \(self.run.nextNumber())>"
         let seeds = DqliteClientConfiguration(seeds: numbers.map(SimulatedCluster.address), database: Self.marks)
@@ -171,6 +206,27 @@ extension SimulatedCluster {
             self.machines[number]!.holds += 1
             self.kill(number)
         }
+    }
+
+    fileprivate func hold(_ number: Int, cleanly: Bool) async {
+        self.trace("node \(number) \(cleanly ? "stops" : "is killed")")
+        self.machines[number]!.holds += 1
+        if cleanly { await self.stop(number) } else { self.kill(number) }
+    }
+
+    /// Copies the directory of a running node as it is at one moment.
+    fileprivate func takeSnapshot(of number: Int, at path: String) throws {
+        self.trace("the disk of node \(number) is copied")
+        self.machines[number]!.process?.signal(SIGSTOP)
+        defer { self.machines[number]!.process?.signal(SIGCONT) }
+        try FileManager.default.copyItem(atPath: self.machines[number]!.disk.path + "/data", toPath: path)
+    }
+
+    fileprivate func restoreSnapshot(of number: Int, from path: String) throws {
+        self.trace("node \(number) returns to its snapshot")
+        try self.machines[number]!.disk.erase()
+        try FileManager.default.copyItem(atPath: path, toPath: self.machines[number]!.disk.path + "/data")
+        try FileManager.default.removeItem(atPath: path)
     }
 
     fileprivate func letStart(_ numbers: [Int]) { for number in numbers { self.machines[number]!.holds -= 1 } }

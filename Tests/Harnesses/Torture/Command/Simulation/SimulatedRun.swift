@@ -148,6 +148,7 @@ struct SimulatedRun: Sendable {
         if plan.ordeals.contains(.lossOfOthers) { try await self.surviveLossOfOthers(client, &random) }
         if plan.ordeals.contains(.move) { try await self.surviveMoves(&random) }
         if plan.ordeals.contains(.foreignNode) { try await self.surviveForeignNode(&random) }
+        for _ in 0..<3 where plan.ordeals.contains(.restoredVoter) { try await self.surviveRestoredVoter(&random) }
     }
 
     /// Repeats a closure until it succeeds, and reports a violation if that takes too long.

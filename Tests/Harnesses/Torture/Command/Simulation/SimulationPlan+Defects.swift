@@ -12,6 +12,7 @@ extension SimulationPlan {
         Self.defects("acknowledgesBeforeDurable") { $0.loads.contains(.marks) },
         Self.defects("removesAnyVote") { $0.ordeals == [.damagedMajority] },
         Self.defects("ignoresMoves", "keepsIDAfterRemoval") { $0.ordeals == [.move] },
+        Self.defects("needsNoWitness", "supportsAnyLog", "stopsWithoutPulses") { $0.ordeals == [.restoredVoter] },
         Self.defects("formsDuringRepair") { $0.ordeals == [.lossOfOthers] },
         Self.defects("hidesDamageFromObservers") { $0.ordeals == [.lastingFault] },
         Self.defects("leadsWithoutApplying") { $0.ordeals == [.lastingFault] && $0.hasLargeSegments },

@@ -9,18 +9,19 @@ enum Situation: String, CaseIterable, Sendable {
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop, refusedClone, emptyLocation, severalHistories
     case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage, examinedProcess
-    case retiredDirectory, abandonedDirectory, foreignNode
+    case retiredDirectory, abandonedDirectory, foreignNode, restoredVoter
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
     case droppedFromLog, fullLog, failedCheckpoint, postponedEntry, stalledLeader, timedOutCommit
     case repairedDatabase, replacedData, returnedVote, failedStorage
     case noticedRemoval, slowStatement, keptGoodCopy, expiredMoments, unstoredChanges, waitForSpace
-    case replayedWrite, movedWrite
+    case replayedWrite, movedWrite, waitForVoter
 
     /// A part of the message with which a node reports the situation.
     var message: String? {
         switch self {
+        case .waitForVoter: "which may have newer data"
         case .replayedWrite: "A write was replayed"
         case .movedWrite: "A write has moved"
         case .expiredMoments: "Deleted old objects"
