@@ -13,7 +13,8 @@ from stateful_set import Kubernetes
 
 RECIPES = [
     "start", "rollout", "resize", "enlarge", "lost-volume", "dead-worker", "move", "restore", "second-restore",
-    "restore-in-outage", "lost-workers", "lost-namespace", "lost-majority", "recover-in-outage",
+    "restore-in-outage", "lost-workers", "lost-namespace", "lost-majority", "recover-in-outage", "scale-to-zero",
+    "scale-in-outage",
 ]
 
 
@@ -204,6 +205,40 @@ class Cluster:
         assert self.kubernetes.pods == before, "a pod has restarted"
         for template in self.kubernetes.spec["volumeClaimTemplates"]:
             assert all(pod.claims[template["metadata"]["name"]].spec == template["spec"] for pod in before.values())
+
+    def _scale_to_zero(self) -> str:
+        """Stops dqlite-2 before a write, and then the others. Returns the command that starts all again."""
+        down, up = blocks("Scale to zero and back")[0].splitlines()
+        self._follow(down.replace("--replicas 0", "--replicas 2"))
+        self.ledger.write()
+        self._follow(down)
+        assert not self.kubernetes.pods
+        return up
+
+    def scale_to_zero(self) -> None:
+        self._follow(self._scale_to_zero())
+
+    def scale_in_outage(self) -> None:
+        worker = self.kubernetes.pods["dqlite-1"].worker
+        up = self._scale_to_zero()
+        worker.is_alive = False
+        self._follow(up)
+
+        def check_advice() -> None:
+            try:
+                self._follow(self.kubernetes.status)
+            except Failure as failure:
+                if "dqlite resume" not in str(failure):
+                    raise
+            else:
+                raise AssertionError("the status succeeds, although the cluster must wait")
+
+        eventually(check_advice, limit=120)
+        eventually(lambda: self._follow(blocks("Scale to zero and back")[1]))
+        self._check_incomplete()
+        self._replace_volume("dqlite-1")
+        self.kubernetes.add_worker()
+        self._check_all_serve()
 
     def lost_volume(self) -> None:
         self.kubernetes.add_worker()
