@@ -19,8 +19,10 @@ struct RollCall: Sendable {
     }
 
     var answers: [NodeID: Answer] = [:]
-    /// Whether all voters have answered, or an operator has given up on the others.
+    /// Whether all voters or a witness have answered, or an operator has given up on the others.
     var isComplete = false
+    /// The time from which a witness that has ended a wait is enough.
+    var deadline: MonotonicInstant?
 
     var newestLog: LogEnd? { self.answers.values.compactMap(\.log).max() }
 }
@@ -69,14 +71,23 @@ extension Raft {
     mutating func hear(_ message: Message, from sender: NodeID) {
         let server: Configuration.Server? = self.configuration[sender]
         var isVoter: Bool = message.report.isVoter
+        var isLeader = false
         switch message {
-        case .appendEntries: isVoter = true
+        case .appendEntries: isLeader = true
         case .requestVote(let request): isVoter = isVoter || self.configuration.isVoter(sender, in: request.directory)
         case .requestVoteResult(let result):
             isVoter = isVoter || self.configuration.isVoter(sender, in: result.directory)
         case .appendEntriesResult, .installSnapshot, .timeoutNow: return
         }
-        if message.report.pulse.map({ isVoter && $0 + 1 >= self.durablePulse }) ?? true { self.hasWitness = true }
+        isVoter = isVoter || isLeader
+        let isWitness: Bool = message.report.pulse.map { isVoter && $0 + 1 >= self.durablePulse } ?? true
+        if isWitness, isLeader || !self.isMajorityPresent {
+            self.hasWitness = true
+        } else if isWitness, self.rollCall.deadline == nil {
+            // The witness may have crashed before it saved its last sightings, and this node could now be elected
+            // without it. The newest log therefore gets the first chance.
+            self.rollCall.deadline = self.now + self.settings.electionTimeout * Self.timeoutsUntilAbsent
+        }
         guard self.isInDoubt else {
             self.rollCall = RollCall()
             return
@@ -92,7 +103,14 @@ extension Raft {
             answer.term = max(answer.term, Term(request.term.rawValue - 1))
         }
         self.rollCall.answers[sender] = answer
-        if !self.rollCall.isComplete, self.unansweredVoters.isEmpty { self.completeRollCall() }
+        let isEnough: Bool = self.unansweredVoters.isEmpty || (isWitness && answer.log != nil && self.lostState == nil)
+        if isEnough, !self.rollCall.isComplete { self.completeRollCall() }
+    }
+
+    /// Ends the search of a node that has waited long enough after hearing a witness, or needs none.
+    mutating func tickRollCall() {
+        guard self.lostState == nil, !self.hasWitness else { return }
+        if self.isOnlyVoter || self.rollCall.deadline.map({ self.now >= $0 }) == true { self.endDoubt() }
     }
 
     /// An empty directory has nothing newer. But if this node has lost entries too, that was their last copy.

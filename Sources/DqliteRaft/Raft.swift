@@ -224,7 +224,7 @@ package struct Raft: Sendable {
         defer { self.checkInvariants() }
         self.advance(to: now)
         if self.contactSince == nil { self.contactSince = self.now }
-        if !self.hasWitness, self.isOnlyVoter { self.hasWitness = true }
+        self.tickRollCall()
         self.tickSaves()
         if self.role == .leader {
             self.tickLeader()

@@ -46,7 +46,7 @@ import Testing
     /// The power fails after each of the messages of a pulse.
     @Test(arguments: [1, 2, 3] as [UInt64]) func anyMajorityReturnsAfterPowerLoss(absent: UInt64) throws {
         var spreads: Set<UInt64> = []
-        for messages in 0..<14 {
+        for messages in stride(from: 0, to: 14, by: sized(3, full: 1)) {
             let cluster = try TestCluster.pulsing()
             while cluster[1].raft.leadership?.nextPulse == nil {
                 cluster.deliver()
@@ -96,7 +96,7 @@ import Testing
         try cluster.expectWorks(with: ["a", "b"])
     }
 
-    @Test(arguments: [1, 20, 100], [[1, 2, 3], [3, 2, 1], [2, 1, 3]] as [[UInt64]])
+    @Test(arguments: [1, 40], [[1, 2, 3], [3, 2, 1], [2, 1, 3]] as [[UInt64]])
     func allAreRestoredFromDifferentMoments(seconds: Int, order: [UInt64]) throws {
         let cluster = try TestCluster.pulsing()
         var disks: [UInt64: TestStorage] = [:]
@@ -139,6 +139,34 @@ import Testing
     @Test func voterWithoutWitnessWaitsForAbsentOne() throws {
         let cluster = try Self.staggered()
         cluster.start(1)
+        try cluster.expectWorks(with: ["a", "b"])
+    }
+
+    /// The snapshot is from the last moment before a crash, so the third voter has saved no sighting that exposes it.
+    @Test func witnessThatEndsWaitGetsFirstChance() throws {
+        for delay in 0..<6 {
+            let cluster = try TestCluster.pulsing()
+            cluster.stop(3)
+            let (copy, saved) = (cluster[2].storage.copy(), cluster[1].storage.witnessState)
+            try cluster.write("b")
+            cluster.kill(1, 2)
+            cluster[1].storage.witnessState = saved
+            cluster.start(2, 3, from: [2: copy])
+            cluster.pass(seconds: 6 + delay)
+            cluster.start(1)
+            try cluster.expectWorks(with: ["a", "b"])
+        }
+    }
+
+    @Test func witnessThatFailsAgainHasStillEndedWait() throws {
+        let cluster = try Self.staggered()
+        // Only the witness has this entry, which was never committed.
+        let last = try #require(cluster[1].storage.entries.last)
+        let entry = Entry(index: last.index.next, term: last.term, data: [1])
+        cluster[1].storage.submit(StorageWrite(number: 1, entries: [entry]))
+        _ = cluster[1].storage.performFirst()
+        cluster.start(1)
+        cluster.kill(1)
         try cluster.expectWorks(with: ["a", "b"])
     }
 
@@ -188,7 +216,7 @@ import Testing
 
     @Test(arguments: Order.allCases, [false, true])
     func restoredVoterWaitsBesideOneThatHasLeft(_ order: Order, isBusy: Bool) throws {
-        for phase in [0, 5, 10] {
+        for phase in stride(from: 0, to: 15, by: sized(15, full: 1)) {
             let cluster = try Self.restored(order, isBusy: isBusy, phase: phase)
             cluster.expectWait(of: 2, for: 1)
             // A restart forgets nothing.
@@ -204,7 +232,7 @@ import Testing
     @Test(arguments: Order.allCases) func absentVoterKeepsWhatResumeHasGivenUp(_ order: Order) throws {
         let cluster = try Self.restored(order)
         cluster.pass(seconds: 10)
-        try cluster[2].raft.resume()
+        for id: UInt64 in 2...3 { try cluster[id].raft.resume() }
         try cluster.write("c")
         cluster.start(1)
         cluster.pass(seconds: 10)

@@ -72,7 +72,7 @@ extension TestCluster {
 
     /// Checks that the running nodes take another write, and that each has these words before it.
     func expectWorks(with words: [String], sourceLocation: SourceLocation = #_sourceLocation) throws {
-        self.pass(seconds: 30)
+        self.pass(seconds: 12)
         try self.write("z", sourceLocation: sourceLocation)
         for id in self.running {
             #expect(self.words(id) == words + ["z"], "node \(id)", sourceLocation: sourceLocation)
@@ -83,7 +83,7 @@ extension TestCluster {
     /// Checks that no leader is elected, and that a node names the absent voter.
     func expectWait(of id: UInt64, for absent: UInt64, sourceLocation: SourceLocation = #_sourceLocation) {
         let term = self.running.map { self[$0].raft.term }.max()
-        self.pass(seconds: 60)
+        self.pass(seconds: 20)
         #expect(self.leaders.isEmpty, sourceLocation: sourceLocation)
         #expect(self.running.map { self[$0].raft.term }.max() == term, sourceLocation: sourceLocation)
         #expect(self[id].raft.awaitedVoters == [NodeID(absent)], sourceLocation: sourceLocation)

@@ -58,7 +58,8 @@ extension TestCluster {
         cluster.restart(3 - id)
         cluster.run(ticks: 100)
         #expect(cluster.leaders == [3 - id])
-        #expect(cluster.voterHistory(id) == [[1, 2, 3], [3 - id, 3], [1, 2, 3]])
+        // The restored node has heard all voters, so it keeps its vote.
+        #expect(cluster.voterHistory(id) == [[1, 2, 3]])
         #expect(!cluster[id].raft.isRestored)
         for id: UInt64 in 1...3 { #expect(cluster.words(id) == ["a", "b", "c"]) }
     }

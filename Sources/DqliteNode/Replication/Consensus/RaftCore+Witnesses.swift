@@ -67,7 +67,7 @@ extension RaftCore {
         } catch {
             let reason: String =
                 switch error {
-                case .noMajority: #"it reaches no majority of the voters; see "A majority is lost" in docs/recovery.md"#
+                case .noMajority: #"no majority of the voters responds; see "A majority is lost" in docs/recovery.md"#
                 case .undecided(let id):
                     "node \(id) responds, but has not asked for an election, so it may have a leader; try again"
                 }
