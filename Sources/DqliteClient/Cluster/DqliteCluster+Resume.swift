@@ -11,10 +11,9 @@ extension DqliteCluster {
     ///   responds to this call with its data.
     @discardableResult
     public func resume() async throws(DqliteError) -> [DqliteClusterStatus.Member] {
-        let (status, answers) = try await self.survey()
+        var (status, answers) = try await self.survey()
         guard status.leader == nil else { return [] }
-        let waiting: [ClusterSurvey.Answer] = answers.filter { $0.report.members.contains(where: \.awaited) }
-        let awaited: [UInt64] = waiting.flatMap { $0.report.members.filter(\.awaited).map(\.serverID) }
+        let awaited: Set<UInt64> = answers.reduce(into: []) { $0.formUnion($1.awaited) }
         let absent: [DqliteClusterStatus.Member] = status.members.filter { awaited.contains($0.id) }
         guard !absent.isEmpty else {
             throw DqliteError(.noLeader, reason: "no node waits for an absent voter. \(status.summary)")
@@ -25,18 +24,24 @@ extension DqliteCluster {
                 reason: "node \(present.id) at \(present.address) is running, so no write has to be lost; check that "
                     + "the other nodes reach it, or stop it if you want to continue without it")
         }
-        // Without a leader, the configuration can have old addresses, so use those that have answered.
-        for address in waiting.map(\.address) {
-            do throws(DqliteError) {
-                try await self.withConnection(to: address) { connection throws(DqliteError) in
+        let end: ContinuousClock.Instant = .now + .seconds(10)
+        // Several nodes can wait, and one that has just started does not say so yet.
+        while status.leader == nil {
+            guard ContinuousClock.now < end else { throw DqliteError(.noLeader, reason: status.summary) }
+            for answer in answers where !answer.awaited.isEmpty && answer.awaited.isSubset(of: awaited) {
+                // Without a leader, the configuration can have old addresses, so use the one that has answered.
+                try await self.withConnection(to: answer.address) { connection throws(DqliteError) in
                     _ = try await connection.ask(ResumeClusterRequest(), .defaults)
                 }
-            } catch {
-                if error.isDenied || error.code == .cancelled { throw error }
-                throw DqliteError(.noLeader, reason: "\(address) does not resume, because \(Self.reason(for: error))")
             }
+            do { try await Task.sleep(for: .milliseconds(100)) } catch { throw DqliteError(.cancelled) }
+            (status, answers) = try await self.survey()
         }
-        _ = try await self.statusWithLeader()
         return absent
     }
+}
+
+extension ClusterSurvey.Answer {
+    /// The IDs of the voters for which the node waits.
+    fileprivate var awaited: Set<UInt64> { Set(self.report.members.filter(\.awaited).map(\.serverID)) }
 }
