@@ -167,7 +167,7 @@ import Testing
 
     @Test func snapshotDoesNotDestroyTheLastGoodCopy() async throws {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(1, 2, 3)
+            try await cluster.stop(3, 1, 2)
             for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
             try await Self.fillLog(of: cluster, rows: Self.rowsBeyondCache)
             for id: UInt64 in 1...2 { try cluster.flip("test", on: id) }
@@ -239,7 +239,7 @@ import Testing
     /// The only good copy lacks a write that no log has anymore.
     @Test func outdatedCopyKeepsNoMemberBehind() async throws {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(1, 2, 3)
+            try await cluster.stop(3, 1, 2)
             let good = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))
             for id: UInt64 in 1...2 { try await cluster.nodes.start(id) { $0.smallLogSize = 3 << 20 } }
             try await cluster.client.execute("UPDATE t SET v = 'paid' WHERE id = 1501")
@@ -262,7 +262,7 @@ import Testing
     @Test(arguments: sampled([false, true])) func repairedDatabaseTravelsInAnOlderSnapshot(isRecent: Bool) async throws
     {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(1, 2, 3)
+            try await cluster.stop(3, 1, 2)
             for id: UInt64 in 1...2 {
                 try await cluster.nodes.start(id) {
                     ($0.storage.checkpointIdleLimit, $0.storage.checkpointPages) = (.seconds(600), 100)

@@ -10,11 +10,10 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from cluster import Cluster, Node, running
+from cluster import Cluster, Node, Session, running
 from local_nodes import wait_until
 
-# A member that misses a few megabytes needs a Raft snapshot.
-SMALL_LOG = ["--log-segment-size", "1MiB", "--maximum-log-size", "3MiB", "--checkpoint-pages", "10"]
+SMALL_LOG = ["--log-segment-size", "1MiB", "--checkpoint-pages", "100"]
 
 
 def run(cluster: Cluster, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -34,8 +33,10 @@ def insert(cluster: Cluster, number: int) -> None:
 
 
 def outgrow_log(cluster: Cluster) -> None:
-    for _ in range(12):
-        sql(cluster, "DROP TABLE IF EXISTS churn; CREATE TABLE churn AS SELECT randomblob(900000)")
+    """Appends more than the 4,096 entries that each log keeps. The leader must not have heard from the absent node."""
+    session = Session(cluster.leader().port, "churn")
+    for number in range(5000):
+        session.run(f"PRAGMA user_version = {number}")
 
 
 def wait_until_whole(cluster: Cluster) -> None:
