@@ -246,6 +246,22 @@ struct ProcedureTests {
         }
     }
 
+    @Test func resumesWithoutTheVoterThatStoppedLast() async throws {
+        try await PrintedCluster.with { cluster in
+            try cluster.start(1, 2, 3)
+            try await cluster.fill()
+            let resume = "dqlite resume --members 10.0.0.1:9001"
+            #expect(try await cluster.run(resume) == "The cluster has a leader, and waits for no node.\n")
+            for machine in 1...3 { cluster.stop(machine) }
+            try cluster.start(1, 2)
+            try await cluster.wait { try await cluster.status().summary.contains("dqlite resume") }
+            #expect(try await cluster.run(resume).hasSuffix(" at \(cluster.address(3)).\n"))
+            try await cluster.checkData()
+            try cluster.start(3)
+            try await cluster.waitUntilHealthy()
+        }
+    }
+
     @Test(arguments: sampled([false, true]))
     func recoversFromLostMajority(namesMembers: Bool) async throws {
         try await PrintedCluster.with { cluster in

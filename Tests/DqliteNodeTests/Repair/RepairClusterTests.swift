@@ -168,7 +168,7 @@ import Testing
     @Test(arguments: [false, true])
     func copyThatDiffersAtTheUpgradeIsKept(startsLate: Bool) async throws {
         try await RepairCluster.with { cluster in
-            try await cluster.stop(1, 2, 3)
+            try await cluster.stop(3, 1, 2)
             // If another node leads, its write can replace the page of row 1500 before any comparison.
             for row in [1200, 1500] {
                 try RepairCluster.changeValue(in: cluster.directory(3) + "/databases/test", row: row)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from cluster import Cluster, Node, Session, running
 from local_nodes import wait_until
 
-SMALL_LOG = ["--log-segment-size", "1MiB", "--checkpoint-pages", "100"]
+SMALL_LOG = ["--log-segment-size", "16MiB", "--maximum-log-size", "128MiB"]
 
 
 def run(cluster: Cluster, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -33,10 +33,11 @@ def insert(cluster: Cluster, number: int) -> None:
 
 
 def outgrow_log(cluster: Cluster) -> None:
-    """Appends more than the 4,096 entries that each log keeps. The leader must not have heard from the absent node."""
+    """Writes more than the logs keep, so that the absent node needs a Raft snapshot."""
     session = Session(cluster.leader().port, "churn")
-    for number in range(5000):
-        session.run(f"PRAGMA user_version = {number}")
+    session.run("CREATE TABLE t (v)")
+    for _ in range(22):
+        session.run("REPLACE INTO t (rowid, v) VALUES (1, randomblob(8000000))")
 
 
 def wait_until_whole(cluster: Cluster) -> None:
