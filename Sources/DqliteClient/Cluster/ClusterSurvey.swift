@@ -256,6 +256,9 @@ struct ClusterSurvey: Sendable {
             return "The leader at \(leader.address) does not respond. If it has failed, the others notice that within "
                 + "seconds. Otherwise, use an address at which it can be reached from here."
         }
+        if let answer = self.answers.first(where: { $0.report.members.contains(where: \.awaited) }) {
+            return "The cluster has no leader. The node at \(answer.address) says that \(answer.report.problem)."
+        }
         func failing(_ problem: NodeProblem) -> String? {
             let members = voters.filter { $0.health == .failing && problem.affects($0) }
             return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")

@@ -48,7 +48,10 @@ public struct DqliteCluster: Sendable {
     /// - Throws: ``DqliteError/Code-swift.struct/connectFailed`` if no node that belongs to a cluster responds. The
     ///   message names each address with its error. ``DqliteError/Code-swift.struct/invalidConfiguration`` if the
     ///   addresses belong to different clusters.
-    public func status() async throws(DqliteError) -> DqliteClusterStatus {
+    public func status() async throws(DqliteError) -> DqliteClusterStatus { try await self.survey().status }
+
+    /// Returns the status, and the answers from which it follows.
+    func survey() async throws(DqliteError) -> (status: DqliteClusterStatus, answers: [ClusterSurvey.Answer]) {
         var survey = ClusterSurvey()
         await self.ask(self.addresses, areGiven: true, &survey)
         if let (one, other) = survey.conflict {
@@ -67,7 +70,7 @@ public struct DqliteCluster: Sendable {
             await self.ask([leader], &survey)
         }
         if Task.isCancelled { throw DqliteError(.cancelled) }
-        if let status = survey.status { return status }
+        if let status = survey.status { return (status, survey.answers) }
         let causes = self.addresses.map { address in
             let wait = survey.answers.first { $0.address == address && $0.report.waiting }?.report.problem
             return "\n  \(address): \(survey.failures[address] ?? wait ?? "it is not in a cluster yet")"

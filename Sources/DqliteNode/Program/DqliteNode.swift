@@ -228,10 +228,11 @@ public final class DqliteNode: Service {
                 }
                 await self.serve(member, clients, at: bound, with: duties)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
-                let isPlanned: Bool = Task.isShuttingDownGracefully && member.state.current.failure == nil
-                if isPlanned { await self.leaderWork.stop() }
-                let end: ContinuousClock.Instant = .now + self.configuration.timeouts.shutdown
-                if member.state.current.failure == nil { await member.finishTransactions(isPlanned: isPlanned) }
+                if member.state.current.failure == nil {
+                    if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
+                    await member.changes.stepDown()
+                    if Task.isShuttingDownGracefully { await member.driver.leave() }
+                }
                 if let storage { await member.backup.checkAsFollower(in: storage) }
                 self.outage.begin(after: member)
                 self.member.withLock { $0 = nil }

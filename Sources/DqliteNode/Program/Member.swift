@@ -297,6 +297,8 @@ extension Member: Administration {
 
     func raiseVersion() async throws(EngineError) { try await self.versions.raise() }
 
+    func resume() async throws(EngineError) { try await self.driver.resume() }
+
     func reportCopy(_ request: VerifyRequest) async throws(EngineError) -> CopyReport {
         if request.readsPages { try await self.scan.scanNow() }
         return await self.copies.report(at: LogIndex(request.index))

@@ -17,11 +17,14 @@ struct Figure: Sendable {
         self.samples = { report in (always || !report.waiting ? value(report) : nil).map { [(nil, $0)] } ?? [] }
     }
 
-    /// Defines a figure about each member to which the node sends entries.
-    private init(label: String, _ help: String, member value: @escaping @Sendable (MemberReport) -> Double) {
+    /// Defines a figure about some members: by default, those to which the node sends entries.
+    private init(
+        label: String, _ help: String, of isIncluded: @escaping @Sendable (MemberReport) -> Bool = { $0.follows },
+        member value: @escaping @Sendable (MemberReport) -> Double
+    ) {
         self.label = label
         self.help = help
-        self.samples = { $0.members.filter(\.follows).map { ($0.address, value($0)) } }
+        self.samples = { $0.members.filter(isIncluded).map { ($0.address, value($0)) } }
     }
 
     static let all: [Figure] = [
@@ -96,6 +99,9 @@ struct Figure: Sendable {
         Figure(
             label: "dqlite_member_lag_entries", "The number of committed entries that a member lacks",
             member: { Double($0.lag) }),
+        Figure(
+            label: "dqlite_member_awaited", "1 if this node does not vote until a member responds",
+            of: { $0.role == .voter }, member: { $0.awaited ? 1 : 0 }),
     ]
 
     private static func settingsChecksum(_ report: NodeReport) -> Double? {

@@ -17,12 +17,15 @@ extension RaftCore {
         if self.filesAreFull { report.problem = "its databases cannot grow; the disk is full" }
         if self.shortages.log.exists { report.problem = "its log cannot grow; the disk may be full" }
         if let problem = self.shortages.apply.problem { report.problem = "it cannot apply entries: \(problem)" }
+        let awaited: [Configuration.Server] = self.awaitedVoters
+        if !awaited.isEmpty { report.problem = "it waits \(awaited.waitAdvice)" }
         let peers = self.raft.peers
         report.members = self.raft.configuration.servers.map { server in
             var member = MemberReport(
                 serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
             member.awaitsVote = server.awaitsVote
             member.automatic = server.isAutomatic
+            member.awaited = awaited.contains(server)
             guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
             member.follows = true
             member.needsSnapshot = peer.needsSnapshot
