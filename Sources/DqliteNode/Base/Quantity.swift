@@ -27,7 +27,9 @@ enum Quantity {
         var rest = text[...]
         var sum = Duration.zero
         repeat {
-            guard let part = self.next(&rest, self.milliseconds) else { return nil }
+            // systemd reads this unit as months, and a retention of minutes would delete the history of a backup.
+            let isAmbiguous: Bool = rest.drop { !$0.isLetter }.prefix(while: \.isLetter) == "M"
+            guard !isAmbiguous, let part = self.next(&rest, self.milliseconds) else { return nil }
             sum += .milliseconds(part)
             guard sum <= self.longestDuration else { return nil }
         } while !rest.isEmpty

@@ -92,13 +92,6 @@ import Testing
         }
     }
 
-    @Test(arguments: ["1M": 1, "1m": 0, "4w": 0]) func unitThatLooksLikeMonthsHasAWarning(text: String, count: Int)
-        throws
-    {
-        let settings = try NodeSettings.program(flags: ["backup-retention": [text], "data-dir": ["d"]], variables: [:])
-        #expect(settings.warnings.count == count)
-    }
-
     @Test func intervalOfTheOtherKindOfBackupHasAWarning() throws {
         var flags: [String: [String]] = ["data-dir": ["d"], "backup-to": ["b"], "backup-interval": ["1min"]]
         #expect(try NodeSettings.program(flags: flags, variables: [:]).warnings.count == 1)

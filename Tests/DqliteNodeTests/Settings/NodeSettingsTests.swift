@@ -135,15 +135,6 @@ import Testing
         #expect(error?.message == "limits.dumps is 0, but must be at least 1")
     }
 
-    @Test func unknownVariablesCauseWarning() throws {
-        let settings = try self.read(
-            [:],
-            ["DQLITE_CLIENT_PORT": "tcp://10.0.0.1:9001", "DQLITE_PORT": "1", "DQLITE_SERVICE_HOST": "a", "A": "b"])
-        let log = RecordedLog()
-        settings.logWarnings(to: Logger(label: "test") { _ in log })
-        #expect(log.events.withLock { $0.map(\.metadata) } == [["dqlite.setting": "DQLITE_CLIENT_PORT"]])
-    }
-
     @Test func lineBreaksAtTheEndOfSecretDoNotCount() throws {
         try withTemporaryDirectory { path in
             for ending in ["", "\n", "\r\n", "\n\n"] {

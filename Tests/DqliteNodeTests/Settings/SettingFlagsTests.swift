@@ -32,7 +32,7 @@ struct SettingFlagsTests {
                 ["node", "--id", "7"],
                 variables: [
                     "DQLITE_MEMBERS": "\(one), \(two)", "DQLITE_ADDRESS": one, "DQLITE_DATA": path + "/1",
-                    "DQLITE_SECRET": "0123456789abcdef\n", "DQLITE_ID": "8", "DQLITE_CLIENT_PORT": "1",
+                    "DQLITE_SECRET": "0123456789abcdef\n", "DQLITE_ID": "8", "DQLITE_PORT": "tcp://10.0.0.1:1",
                 ])
             defer { first.kill() }
             let second = try Tool.start([
@@ -43,7 +43,7 @@ struct SettingFlagsTests {
             #expect(try await first.ready().readyLine == "READY id=7 pid=\(first.id) address=\(one)")
             #expect(try await second.ready().readyLine?.hasSuffix("address=\(two)") == true)
             for node in [first, second] { node.kill() }
-            #expect(first.errors.contains("DQLITE_CLIENT_PORT") && !first.errors.contains("0123456789abcdef"))
+            #expect(!first.errors.contains("0123456789abcdef"))
             for directory in ["/1", "/2"] {
                 let report = try await Tool.run(["inspect", "--data-dir", path + directory]).output
                 #expect(report.contains(one) && report.contains(two))

@@ -52,7 +52,9 @@ package struct NodeSettings: Sendable {
         var settings = self
         var values = Self.values(ofFlags: flags ?? [:])
         for source in [variables] + fallbacks {
-            settings.add(source.sorted { $0.key < $1.key }.map(Self.value), to: &values)
+            let source: [SettingValue] = source.sorted { $0.key < $1.key }.map(Self.value)
+            if let unknown = source.first(where: \.isUnknown) { throw unknown.unknownError }
+            settings.add(source, to: &values)
         }
         settings.add(shared.values, to: &values)
         if let path = values[Setting.settingsFile.name]?.text ?? file {
@@ -75,10 +77,6 @@ package struct NodeSettings: Sendable {
         if let file = values[Setting.secretFile.name] {
             settings.node.spellings[Setting.secret.name]?.name = "the secret in \(file.name)"
         }
-        // systemd reads this unit as months, and a retention of minutes would delete the history.
-        if let value = values[Setting.backupRetention.name], value.text.hasSuffix("M") {
-            settings.warn("The unit M means minutes; write days, such as 30d", ["dqlite.setting": "\(value.name)"])
-        }
         // The two intervals have similar names.
         if let value = values["backup-interval"], values["backup-to-interval"] == nil,
             settings.node.backups.directory == nil, settings.node.continuousBackup.location != nil
@@ -87,7 +85,11 @@ package struct NodeSettings: Sendable {
                 "This interval applies only to --backup-dir; for the continuous backup, set --backup-to-interval",
                 ["dqlite.setting": "\(value.name)"])
         }
-        settings.node.misspelling = Self.misspelling(in: variables, besides: values)
+        if let value = values[Setting.role.name], settings.role != .voter, settings.join == nil {
+            settings.warn(
+                #"This role applies only with --join; to change a role, use "dqlite member assign""#,
+                ["dqlite.setting": "\(value.name)"])
+        }
         try settings.setStart(values)
         try settings.setTLS(values)
         if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {
@@ -147,10 +149,8 @@ package struct NodeSettings: Sendable {
 
     private mutating func values(inFile path: String) throws -> [SettingValue] {
         var values: [String: SettingValue] = [:]
-        for value in try SettingsFile.read(path, from: self.files) where !Self.isFromKubernetes(value.name) {
-            guard Setting.all.contains(where: { $0.variable == value.name }) else {
-                throw value.error("\(value.unknownName.debugDescription) is not a known setting; see docs/settings.md")
-            }
+        for value in try SettingsFile.read(path, from: self.files) where !value.isFromPlatform {
+            guard Setting.all.contains(where: { $0.variable == value.name }) else { throw value.unknownError }
             guard value.name != Setting.settingsFile.variable else {
                 throw value.error("a settings file cannot name another one; remove \(value.name)")
             }
@@ -159,11 +159,6 @@ package struct NodeSettings: Sendable {
             }
         }
         return values.values.sorted { $0.name < $1.name }
-    }
-
-    /// Kubernetes sets variables with these prefixes if there is a service named `dqlite`.
-    private static func isFromKubernetes(_ name: String) -> Bool {
-        name.hasPrefix("DQLITE_PORT") || name.hasPrefix("DQLITE_SERVICE_")
     }
 
     /// Adds the values of a source, unless an earlier source overrides them.
@@ -180,11 +175,8 @@ package struct NodeSettings: Sendable {
                 overridden += [file]
             }
         }
-        for value in source where value.name.hasPrefix("DQLITE_") && !Self.isFromKubernetes(value.name) {
-            guard let setting = Setting.all.first(where: { $0.variable == value.name }) else {
-                self.warn("Ignoring an unknown variable", ["dqlite.setting": "\(value.unknownName)"])
-                continue
-            }
+        for value in source {
+            guard let setting = Setting.all.first(where: { $0.variable == value.name }) else { continue }
             guard values[setting.name] == nil, !value.text.isEmpty || setting.rejectsEmptyVariable else { continue }
             if overridden.contains(where: { $0.name == setting.name }) {
                 self.warn("Ignoring a variable that another setting overrides", ["dqlite.setting": "\(value.name)"])
@@ -208,21 +200,6 @@ package struct NodeSettings: Sendable {
     }
 
     // MARK: The start
-
-    /// Finds a variable that differs in its case, and in up to two added or missing letters, from an unused setting.
-    private static func misspelling(in variables: [String: String], besides values: [String: SettingValue])
-        -> (found: String, meant: String)?
-    {
-        for setting in [Setting.members, .join, .settingsFile] where values[setting.name] == nil {
-            let meant: String = setting.variable
-            let similar: [String: String] = variables.filter { name, value in
-                name != meant && !value.isEmpty && abs(name.count - meant.count) <= 2
-                    && name.uppercased().difference(from: meant).count <= 2
-            }
-            if let found = similar.keys.min() { return (found, meant) }
-        }
-        return nil
-    }
 
     private mutating func setStart(_ values: [String: SettingValue]) throws {
         let node = self.node

@@ -52,7 +52,9 @@ package struct Setting: Sendable {
         self.rejectsEmptyVariable = rejectsEmptyVariable
         self.show = { format.show($0[keyPath: path]) }
         self.apply = { value, settings in
-            guard let parsed = format.parse(value.text) else { throw value.error(mustBe: format.expectation) }
+            guard let parsed = format.parse(value.text) else {
+                throw value.error(mustBe: format.expectation + format.advice(value.text))
+            }
             settings[keyPath: path] = parsed
         }
         self.violation = { format.violation($0[keyPath: path]) ?? rule($0.node) }
@@ -94,11 +96,6 @@ struct SettingValue {
     var literal: String
     /// The file and the line, if the value is from a file.
     var place: String?
-
-    /// The name, if it is not that of a setting. Without an equals sign before it, the secret is part of the name.
-    var unknownName: String {
-        self.name.firstRange(of: "SECRET").map { self.name[..<$0.upperBound] + "…" } ?? self.name
-    }
 
     /// Returns the error for a value that cannot be parsed.
     func error(mustBe expectation: String) -> DqliteNodeError {

@@ -10,13 +10,15 @@ package struct SettingFormat<Value: Sendable>: Sendable {
     var choices: [String] = []
     /// Returns the requirement that a value violates, or `nil` if it is valid.
     var violation: @Sendable (Value) -> String? = { _ in nil }
+    /// Returns the words that follow ``expectation`` for a text.
+    var advice: @Sendable (String) -> String = { _ in "" }
 
     /// The same format for a property that can be `nil`.
     var optional: SettingFormat<Value?> {
         SettingFormat<Value?>(
             expectation: self.expectation, parse: { text in self.parse(text).map { Optional($0) } },
             show: { $0.flatMap(self.show) }, form: self.form, choices: self.choices,
-            violation: { $0.flatMap(self.violation) })
+            violation: { $0.flatMap(self.violation) }, advice: self.advice)
     }
 
     /// Returns the format of a value from a short list, in any letter case.
@@ -71,7 +73,8 @@ extension SettingFormat where Value == Duration {
     static var duration: Self {
         Self(
             expectation: "a duration with a unit, such as 500ms, 30s, 10min, or 2h, and at most 100 years",
-            parse: { Quantity.duration($0) }, show: { Quantity.description($0) })
+            parse: { Quantity.duration($0) }, show: { Quantity.description($0) },
+            advice: { $0.contains("M") ? "; the unit M could mean minutes or months, so write min or d" : "" })
     }
 
     package static var positiveDuration: Self {
