@@ -6,8 +6,8 @@
         /// `ConfigurationSupport`.
         ///
         /// Each key is the name of a variable in camel case, without its prefix: `tlsCertificate` sets
-        /// `DQLITE_TLS_CERTIFICATE`. A list can be an array. `data` is required, and `address` needs `members` or
-        /// `join`, so that a wrong scope or a misspelled key does not create a cluster of one.
+        /// `DQLITE_TLS_CERTIFICATE`. A list can be an array. `data` is required, so that a wrong scope does not create
+        /// an empty database.
         ///
         /// If a value is invalid, ``DqliteDatabase/run()`` fails, and names its variable.
         ///
@@ -25,11 +25,6 @@
                 self.problem = """
                     the ConfigReader has no key "data"; set it to the data directory, and pass a reader for its \
                     scope, such as config.scoped(to: "dqlite")
-                    """
-            } else if provided.has("DQLITE_ADDRESS"), self.node.start == .automatic {
-                self.problem = """
-                    the ConfigReader has the key "address", but neither "members" nor "join"; check their spelling, \
-                    or set "members" to that address to run alone
                     """
             }
         }

@@ -16,7 +16,8 @@ public import DqliteNode
 ///   Without it, the node runs alone.
 /// - `DQLITE_MEMBER_COUNT`: The number of nodes, if `DQLITE_MEMBERS` contains DNS names that several nodes share. See
 ///   ``DqliteNodeConfiguration/Start-swift.enum/membersNamed(_:count:)``.
-/// - `DQLITE_ADDRESS`: The address of this node, which `DQLITE_MEMBERS` must include.
+/// - `DQLITE_ADDRESS`: The address of this node, which `DQLITE_MEMBERS` must include. Without it, the node opens no
+///   port.
 /// - `DQLITE_TLS_CERTIFICATE`, `DQLITE_TLS_KEY`, and `DQLITE_TLS_CA`: The files with which the node encrypts its
 ///   connections. An address that other machines can reach needs them. `dqlite certificates` creates them.
 public struct DqliteConfiguration: Sendable {
@@ -50,9 +51,11 @@ public struct DqliteConfiguration: Sendable {
         return client
     }
 
-    /// Creates the configuration of a node that runs alone. It listens on a free port of the loopback interface.
+    /// Creates the configuration of a node that runs alone. It opens no port, unless you set an address in ``node``, or
+    /// let the node join a cluster.
     public init(dataDirectory: String = "data") {
         self.node = DqliteNodeConfiguration(address: .hostname("127.0.0.1", port: 0), dataDirectory: dataDirectory)
+        self.node.lacksAddress = true
     }
 
     /// Creates the configuration of one of several nodes.
@@ -70,8 +73,8 @@ public struct DqliteConfiguration: Sendable {
 
     /// Returns the configuration that the environment variables of the process describe. See ``DqliteConfiguration``.
     ///
-    /// If a variable is invalid, ``DqliteDatabase/run()`` fails and says why. It logs a warning for an unknown variable
-    /// whose name starts with `DQLITE_`.
+    /// If a variable is invalid, or if its name starts with `DQLITE_` and is unknown, ``DqliteDatabase/run()`` fails
+    /// and says why.
     public static func environment() -> DqliteConfiguration { Self(variables: ProcessInfo.processInfo.environment) }
 
     /// Returns the configuration in a file, which has lines of the form `DQLITE_DATA=/var/lib/bookmarks`. Values can

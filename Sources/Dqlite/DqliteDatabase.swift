@@ -56,6 +56,8 @@ public final class DqliteDatabase: Service {
         client.callTimeout = configuration.callTimeout
         client.connection.dial = client.connection.dial ?? configuration.node.dial
         client.connection.tls = client.connection.tls ?? configuration.node.outgoingTLS
+        // Only requests of this encoding reach a node without a socket.
+        if !configuration.node.opensPort { client.connection.encoding = .protobuf }
         let newest = node.newestIndex
         self.client = DqliteClient(
             configuration: client, logger: logger, definitions: NodeDefinitions(node: node),

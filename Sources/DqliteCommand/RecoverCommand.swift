@@ -15,6 +15,9 @@ struct RecoverCommand: AsyncParsableCommand {
             join it. Transactions that only the other nodes had are missing, so keep these directories until you have \
             checked the data. The command first checks all files, and changes nothing if one is damaged.
 
+            This is no repair for one node. While a majority of the old voters runs, the recovered node refuses to \
+            take their place.
+
             With --cluster, the new cluster has the given members instead. Start each of the others with its --id and \
             an empty data directory. A node with ID 1 also needs --join, because it would otherwise create a cluster \
             of its own. The cluster has a leader once a majority of its members runs.

@@ -52,7 +52,7 @@
             #expect(expected.problem != nil || expected.node.secret != nil)
         }
 
-        @Test func mistakesCreateNoClusterOfOne() {
+        @Test func wrongScopeAndWrongTypeAreErrors() {
             let values: [AbsoluteConfigKey: ConfigValue] = ["dqlite.data": "notes", "dqlite.address": "127.0.0.1:9001"]
             func problem(_ key: AbsoluteConfigKey, _ content: ConfigContent, scope: ConfigKey = "dqlite") -> String {
                 let all = values.merging([key: ConfigValue(content, isSecret: false)]) { $1 }
@@ -60,7 +60,6 @@
             }
             #expect(problem("dqlite.members", .stringArray(Self.members)) == "")
             #expect(problem("dqlite.members", .stringArray(Self.members), scope: "db").contains(#"no key "data""#))
-            #expect(problem("dqlite.member", .stringArray(Self.members)).contains(#"neither "members" nor "join""#))
             #expect(problem("dqlite.members", .intArray([9001, 9002])).contains("DQLITE_MEMBERS"))
         }
     }

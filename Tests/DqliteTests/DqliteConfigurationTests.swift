@@ -21,7 +21,8 @@ import Testing
     @Test func nodeRunsAloneWithoutSettings() {
         let configuration = DqliteConfiguration(variables: ["PATH": "/bin"])
         #expect(configuration.problem == nil)
-        #expect(configuration.node.address == .hostname("127.0.0.1", port: 0))
+        #expect(!configuration.node.opensPort)
+        #expect(DqliteConfiguration(variables: ["DQLITE_ADDRESS": "127.0.0.1:0"]).node.opensPort)
         #expect(configuration.node.dataDirectory == "data")
         #expect(configuration.node.start == .automatic)
     }
@@ -54,6 +55,7 @@ import Testing
         ["DQLITE_CALL_TIMEOUT": "0s"], ["DQLITE_MEMBER_COUNT": "3"],
         ["DQLITE_MEMBERS": "a:1", "DQLITE_MEMBER_COUNT": "0", "DQLITE_ADDRESS": "b:1"],
         ["DQLITE_ELECTION_TIMEOUT": "1ms"], ["DQLITE_SECRET": "short"], ["DQLITE_MEMORY_LIMIT": "1KiB"],
+        ["DQLITE_DATA_DIR": "volume"],
     ])
     func invalidVariablesAreReported(_ variables: [String: String]) async throws {
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
@@ -78,7 +80,7 @@ import Testing
             async let running: Void = group.run()
             for database in databases { try await database.waitUntilReady() }
             #expect(databases[0].status?.servers.map(\.id).sorted() == [1, 42])
-            #expect(log.messages.withLock { $0.count { $0 == "Ignoring an unknown variable" } } == 1)
+            #expect(log.messages.withLock { !$0.contains { $0.contains("variable") } })
             await group.triggerGracefulShutdown()
             try await running
         }

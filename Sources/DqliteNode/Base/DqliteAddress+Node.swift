@@ -12,6 +12,12 @@ extension DqliteAddress {
     /// The wildcard hosts. A node can listen on them, but other machines cannot connect to them.
     static let wildcards: Set<String> = ["0.0.0.0", "::"]
 
+    /// Whether only this machine can reach the address. Any name but `localhost` can stand for a network.
+    var isLoopback: Bool {
+        guard let host = self.host, host.lowercased() != "localhost" else { return true }
+        return (try? SocketAddress(ipAddress: host, port: 0))?.isLoopback ?? false
+    }
+
     /// Returns the host and the port. Throws an error for a Unix domain socket, because nodes do not support these.
     ///
     /// - Parameters:

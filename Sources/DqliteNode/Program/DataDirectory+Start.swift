@@ -7,20 +7,16 @@ import Logging
 /// Prepares a directory for a member. The methods block on disk I/O.
 extension DataDirectory {
     /// Throws an error if a new node would start empty beside data that its operator expects it to serve (rule 77),
-    /// or would run alone because of a misspelled variable.
-    static func checkIsForNode(_ configuration: DqliteNodeConfiguration, logger: Logger) throws(DqliteNodeError) {
+    /// or would have to guess whether to create a cluster (rule 39).
+    ///
+    /// - Parameter needsList: Whether the node is on a network, and nothing says how it gets into a cluster.
+    static func checkIsForNode(
+        _ configuration: DqliteNodeConfiguration, needsList: Bool, logger: Logger
+    ) throws(DqliteNodeError) {
         let path: String = configuration.dataDirectory
         let names: [String] = ((try? Files.names(in: path)) ?? []).sorted()
         guard !names.contains(where: ["identity", "log", "importing", "damaged", "damaged-moving"].contains) else {
             return
-        }
-        if let (found, meant) = configuration.misspelling,
-            configuration.bootstraps(as: configuration.id ?? configuration.defaultID)
-        {
-            throw DqliteNodeError(
-                .invalidConfiguration,
-                "\(found.debugDescription) is not a known variable, so this new node would create a cluster of its "
-                    + "own; rename it to \(meant), or remove it")
         }
         for name in names {
             let content: String
@@ -37,6 +33,16 @@ extension DataDirectory {
             default: continue
             }
             throw DqliteNodeError(.dataDirectory, "\(path) has the file \(name), so it contains \(content)")
+        }
+        if needsList {
+            throw DqliteNodeError(
+                .invalidConfiguration,
+                """
+                \(path) has no data, and other machines can reach this node, so it does not guess whether to create a \
+                cluster; if it had data, mount its disk; otherwise, set \(configuration.name(of: .members)) to the \
+                addresses of all nodes, even if this is the only one, or set \(configuration.name(of: .join)); with \
+                \(configuration.name(of: .id)) set to 1, it creates a cluster whenever it has no data
+                """)
         }
         let others = names.filter {
             !$0.hasPrefix(".") && !["lock", "lost+found", "identity.new", "databases"].contains($0)
@@ -77,11 +83,11 @@ extension DataDirectory {
                 throw DqliteNodeError.damage(
                     .dataDirectory, "\(self.log) is missing or empty, but \(self.databases)/\(name) exists")
             }
-            if configuration.bootstraps(as: node.id), log.isPristine, !self.isRepairing {
-                let server = Configuration.Server(
-                    id: NodeID(node.id), address: node.address, role: .voter, directory: node.directory)
-                let first = Configuration(cluster: .newEmpty(), servers: [server], version: node.version)
-                try log.bootstrap(first.withAutomaticRoles)
+            // With a backup location, ``Enrollment`` lists that first.
+            if configuration.bootstraps(as: node.id), !configuration.hasBackupLocation, log.isPristine,
+                !self.isRepairing
+            {
+                try log.bootstrap(node.firstConfiguration(of: .newEmpty()))
             }
         } catch {
             log.close()

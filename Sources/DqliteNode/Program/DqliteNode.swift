@@ -127,7 +127,10 @@ public final class DqliteNode: Service {
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
         var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        try await blocking { try DataDirectory.checkIsForNode(self.configuration, logger: self.logger) }
+        let needsList: Bool = founders == nil && self.needsList(at: address)
+        try await blocking {
+            try DataDirectory.checkIsForNode(self.configuration, needsList: needsList, logger: self.logger)
+        }
         // After damage, the node starts again with an empty directory, and otherwise with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
@@ -160,6 +163,12 @@ public final class DqliteNode: Service {
         }
     }
 
+    /// Returns `true` if the node creates no cluster by itself, because nodes on other machines may have one (rule 39).
+    private func needsList(at address: SocketAddress) -> Bool {
+        self.configuration.start == .automatic && self.configuration.id == nil
+            && !(address.isLoopback && self.configuration.advertisedAddress?.isLoopback ?? true)
+    }
+
     /// Returns `false` if the service has ended first.
     private func waitForSpace(after error: any Error, in directory: DataDirectory, at place: Place) async throws -> Bool
     {
@@ -189,16 +198,17 @@ public final class DqliteNode: Service {
         let id = try await self.replacement.chooseID(in: directory, last: place.id, founders)
         try await blocking { try directory.check(belongsTo: id) }
         // Without an identity, the ID may be only a guess.
-        if (try? directory.identity()) != nil { place.id = id }
+        let hasIdentity: Bool = (try? directory.identity()) != nil
+        if hasIdentity { place.id = id }
         let metrics = NodeMetrics(keepsDurations: self.configuration.httpAddress != nil)
         let storage = storage.map { CountedBackupStorage(base: $0, stored: metrics.backupBytes) }
         let connections = Connections(limits: self.configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: self.configuration, logger: self.logger, connections: connections)
         // Bind first, because other nodes need an address with the actual port. Connections are accepted later.
-        let socket = try await listener.bind(to: socketAddress)
-        let channel = socket.channel
+        let socket = self.configuration.opensPort ? try await listener.bind(to: socketAddress) : nil
         do {
-            let (bound, advertised) = try self.addresses(of: channel)
+            let local: SocketAddress = socket?.channel.localAddress ?? socketAddress
+            let (bound, advertised) = try self.addresses(at: local)
             var node = Greeter.Node(
                 id: id, address: advertised, directory: DirectoryID(rawValue: 0),
                 needsSecret: !socketAddress.isLoopback && !self.configuration.requiresTLS,
@@ -206,16 +216,29 @@ public final class DqliteNode: Service {
             node.secret = self.configuration.clusterSecret
             node.requiresTLS = self.configuration.requiresTLS
             node.secret?.previous = self.configuration.previousSecret
-            let original = OriginalNode(
-                directory: directory, peers: PeerClient(self.configuration, self.security?.credentials))
+            let peers = PeerClient(self.configuration, self.security?.credentials)
+            let original = OriginalNode(directory: directory, peers: peers)
             let former = try await original.checkBeforeStart(of: node)
-            let member = try await self.startMember(node, in: directory, founders, metrics, isFirst: !place.hasRun)
+            try await Takeover(directory: directory, peers: peers, logger: self.logger).check(node) {
+                await founders?.refreshed().list.map(\.address) ?? self.configuration.start.addressesToJoin
+            }
+            let surroundings = Member.Surroundings(
+                watchers: self.watchers, schedule: self.schedule, definitions: self.loadedDefinitions,
+                security: self.security, storage: storage, isRestart: hasIdentity && !place.hasRun,
+                isOnNetwork: !(self.configuration.advertisedAddress?.isLoopback ?? local.isLoopback),
+                logger: self.logger)
+            let member = try await self.startMember(
+                node, in: directory, founders, surroundings, metrics, isFirst: !place.hasRun)
+            if member.wouldCreateCluster, !self.needsList(at: local) {
+                self.logger.warning(
+                    "If this node lost its data, it would create another cluster; start all members with --members")
+            }
             if place.startsAgain { member.state.change { $0.hasRenewedID = true } }
-            place = Place(address: channel.localAddress ?? socketAddress, id: id, hasRun: true)
+            place = Place(address: local, id: id, hasRun: true)
             self.member.withLock { $0 = member }
             let clients = member.makeClients()
             self.clients.withLock { $0 = clients }
-            listener.serve(clients, on: channel)
+            if let socket { listener.serve(clients, on: socket.channel) }
             await member.tasks.run {
                 var duties = [
                     Duty(name: "original", isVital: true) { try await original.watch(from: former, member.membership) }
@@ -242,7 +265,7 @@ public final class DqliteNode: Service {
                     if member.state.current.failure == nil {
                         group.addTask { await member.backup.status.storeChanges(within: .seconds(5)) }
                     }
-                    await self.shutDown(socket, connections, of: member, by: end)
+                    if let socket { await self.shutDown(socket, connections) }
                     group.cancelAll()
                 }
                 member.backup.status.change { $0.isEnding = true }
@@ -265,17 +288,13 @@ public final class DqliteNode: Service {
             if failure.reaction == .stop { failure.message = "the node has stopped: \(failure)" }
             throw failure
         } catch {
-            await socket.close()
+            await socket?.close()
             throw error
         }
     }
 
     /// Serves until the service shuts down, the task is canceled, or the node fails.
     private func serve(_ member: Member, _ clients: NodeState, at bound: DqliteAddress, with duties: [Duty]) async {
-        if member.wouldCreateCluster {
-            self.logger.warning(
-                "If this node lost its data, it would create another cluster; start all members with --members")
-        }
         // Clients in this process can use the other nodes in the meantime.
         if member.directory.isRepairing { self.readiness.succeed(bound) }
         let enrollment = Duty(name: "enrollment", isVital: true) {
@@ -302,8 +321,8 @@ public final class DqliteNode: Service {
         }
     }
 
-    private func addresses(of channel: any Channel) throws -> (bound: DqliteAddress, advertised: String) {
-        guard let socket = channel.localAddress, let ipAddress = socket.ipAddress, let port = socket.port else {
+    private func addresses(at socket: SocketAddress) throws -> (bound: DqliteAddress, advertised: String) {
+        guard let ipAddress = socket.ipAddress, let port = socket.port else {
             throw DqliteNodeError(.address, "cannot get the address of the socket")
         }
         let advertised =
@@ -376,12 +395,10 @@ public final class DqliteNode: Service {
     ///   - node: The identity of this node, without the ID of its data directory.
     ///   - isFirst: Whether no member has used the directory since the node has started.
     private func startMember(
-        _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, _ metrics: NodeMetrics, isFirst: Bool
+        _ node: Greeter.Node, in directory: DataDirectory, _ founders: Founders?, _ surroundings: Member.Surroundings,
+        _ metrics: NodeMetrics, isFirst: Bool
     ) async throws -> Member {
         let logger = self.logger
-        let surroundings = Member.Surroundings(
-            watchers: self.watchers, schedule: self.schedule, definitions: self.loadedDefinitions,
-            security: self.security, logger: logger)
         return try await blocking { [configuration = self.configuration] in
             do {
                 try directory.checkFolders()

@@ -77,6 +77,7 @@ final class HTTPServer: Sendable {
         case "/livez": return (.ok, "ok\n")
         case "/readyz":
             guard let member = self.node.member.withLock({ $0 }) else { return notRunning }
+            if let obstacle = member.enrollment.obstacle.current { return (.serviceUnavailable, obstacle + "\n") }
             if let obstacle = await member.reporter.obstacleToReadiness() {
                 return (.serviceUnavailable, obstacle + "\n")
             }

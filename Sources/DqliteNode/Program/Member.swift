@@ -15,6 +15,12 @@ final class Member: Sendable {
         let schedule: BackupSchedule
         let definitions: LoadedDefinitions
         let security: NodeSecurity?
+        /// The storage of the continuous backup.
+        let storage: (any DqliteBackupStorage)?
+        /// Whether the node has had an identity before this start, and no member has run since.
+        let isRestart: Bool
+        /// Whether other machines can reach the address that the node advertises.
+        let isOnNetwork: Bool
         let logger: Logger
     }
 
@@ -64,6 +70,7 @@ final class Member: Sendable {
         let greeter: Greeter
         do {
             start = try log.start
+            try configuration.checkHasPort(for: start.configurations.last?.configuration, as: node.id)
             start.directory = node.directory
             start.promise = promise
             greeter = try directory.makeGreeter(
@@ -107,9 +114,20 @@ final class Member: Sendable {
         self.metrics = metrics
         self.maximumMessageSize = configuration.raft.maximumEntrySize + (1 << 20)
         self.uploads = Uploads(in: directory.path + "/uploads", engines: data.engines, logger: logger)
+        let newest: Configuration? = start.configurations.last?.configuration
+        let mayHaveGrown: Bool =
+            surroundings.isRestart && newest?.voters == [member.id] && newest?.cluster == greeter.cluster
+            && newest?[member.id]?.accepts(node.directory) == true
+            && (surroundings.isOnNetwork || founders != nil || !configuration.seeds.isEmpty)
+        let isNew: Bool = newest == nil && !directory.isRepairing
+        let backups = isNew ? EarlierBackups(configuration, storage: surroundings.storage) : nil
+        // The first greetings must not let a cluster form.
+        if backups != nil { greeter.setList(checksum: 0) }
         self.enrollment = Enrollment(
             member: member, directory: directory, founders: founders, start: configuration.start,
-            promise: configuration.promise, resolvesHosts: configuration.dial == nil)
+            promise: configuration.promise, resolvesHosts: configuration.dial == nil,
+            bootstraps: configuration.bootstraps(as: node.id), backups: backups,
+            onlyVoter: mayHaveGrown ? OnlyVoter(member, listens: surroundings.isOnNetwork) : nil)
         self.backup = BackupKeeper(member: member, data: data, settings: configuration.continuousBackup)
         self.changes = MemberChanges(
             member: member, consensus: configuration.consensus, work: surroundings.watchers.work,
@@ -208,6 +226,7 @@ final class Member: Sendable {
             },
             Duty(name: "removal") { try await self.enrollment.watchForRemoval() },
             Duty(name: "other clusters") { try await self.enrollment.watchForOtherClusters() },
+            Duty(name: "own cluster", isVital: true) { try await self.enrollment.watchAddressesToJoin() },
             Duty(name: "version") { try await self.versions.raiseWhenDue() },
             Duty(name: "scan") { try await self.scan.scanSlowly() },
             Duty(name: "comparison") { try await self.copies.compareCopiesRegularly() },
@@ -257,7 +276,10 @@ extension Member: PeerReceiver {
     func dismissed(_ node: PeerHello) { self.membership.transport.forget(NodeID(node.serverID), at: node.address) }
 
     func received(_ message: PeerMessage, from node: NodeID) {
-        if case .raft(let message) = message, !self.versions.supports(message, from: node) { return }
+        if case .raft(let message) = message {
+            guard self.versions.supports(message, from: node) else { return }
+            self.enrollment.onlyVoter?.received(message, from: node)
+        }
         self.driver.received(message, from: node)
     }
 
@@ -293,7 +315,13 @@ extension Member: SnapshotMember {
 extension Member: Administration {
     var removal: Removal? { self.state.current.removal }
 
-    func change(_ change: ClusterChange) async throws(EngineError) { try await self.changes.make(change) }
+    func change(_ change: ClusterChange) async throws(EngineError) {
+        if case .member(.add) = change, !self.configuration.opensPort {
+            let setting: String = self.configuration.name(of: .address)
+            throw .rejected(FailureCode.error, "no other node could reach this one; set \(setting), and restart it")
+        }
+        try await self.changes.make(change)
+    }
 
     func raiseVersion() async throws(EngineError) { try await self.versions.raise() }
 
@@ -305,6 +333,15 @@ extension Member: Administration {
     }
 
     func reportStatus() async throws(EngineError) -> NodeReport {
-        do { return try await self.reporter.report(countsFreePages: true) } catch { throw .isStopping }
+        var report: NodeReport
+        do { report = try await self.reporter.report(countsFreePages: true) } catch { throw .isStopping }
+        guard let obstacle = self.enrollment.obstacle.current else { return report }
+        if report.members.isEmpty {
+            report.waiting = true
+            report.problem = obstacle
+        } else {
+            report.warnings.append(obstacle)
+        }
+        return report
     }
 }

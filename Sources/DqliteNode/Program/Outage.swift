@@ -60,7 +60,9 @@ final class Outage: Sendable {
         let connections = Connections(limits: configuration.limits, metrics: metrics, logger: self.logger)
         let listener = Listener(configuration: configuration, logger: self.logger, connections: connections)
         // Ignore a failure to listen. The next ``Member`` binds the same address, and reports that error.
-        guard let socket = try? await listener.bind(to: address) else { return try await wait() }
+        guard configuration.opensPort, let socket = try? await listener.bind(to: address) else {
+            return try await wait()
+        }
         let node = NodeState(
             id: id ?? 0, address: configuration.ownAddress, failureDomain: configuration.failureDomain,
             limits: configuration.limits, timeouts: configuration.timeouts, storage: EngineStorage(slot: EngineSlot()),

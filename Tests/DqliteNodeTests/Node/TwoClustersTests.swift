@@ -39,12 +39,92 @@ import Testing
         #expect(!recovered.hasFailed)
     }
 
-    @Test(arguments: [3, 5].prefix(sized(1, full: 2)))
-    func runningClusterGivesWayToTheRecoveredOne(count: Int) async throws {
+    private func expectRefusal(of node: Node) async throws {
+        let error = await #expect(throws: DqliteNodeError.self) { try await node.node.waitUntilReady() }
+        try #require(error?.message.contains("was recovered, but its old cluster still runs at") == true)
+    }
+
+    enum Mistake: CaseIterable {
+        case usualCommand, otherList, noList, twoRecoveries
+        /// A fourth machine starts from the image of a member, and the members have yet to restart with its address.
+        case image
+        /// The cluster has replaced another voter since the node has stopped.
+        case changedMembers
+    }
+
+    @Test(arguments: Mistake.allCases)
+    func recoveredNodeRefusesBesideAWorkingCluster(mistake: Mistake) async throws {
+        try await self.cluster.withMembers(4, running: 3) { _, addresses in
+            .members(Array(addresses[..<3]))
+        } _: { nodes in
+            let addresses = nodes.map(\.configuration.address)
+            try await self.fill(Array(nodes[..<3]))
+            await nodes[0].stop()
+            var (recovered, healthy) = (nodes[0], Array(nodes[1..<3]))
+            if mistake == .image {
+                try nodes[3].copyData(of: nodes[0])
+                recovered = nodes[3]
+            } else if mistake == .changedMembers {
+                let cluster = DqliteCluster(members: [addresses[1]], logger: BackupSite.logger)
+                try await cluster.remove(Founders.id(for: "\(addresses[0])"))
+                try await nodes[3].restart { $0.start = .join([addresses[1]]) }
+                try await self.cluster.waitForVoters(Array(nodes[1...]))
+                await nodes[2].stop()
+                healthy = [nodes[1], nodes[3]]
+            }
+            try await self.cluster.withClient(healthy) { try await $0.execute("INSERT INTO t VALUES (8)") }
+            for _ in 0..<(mistake == .twoRecoveries ? 2 : 1) { try await self.recover(recovered) }
+            try await recovered.restart {
+                if mistake == .otherList { $0.start = .members([$0.address]) }
+                if mistake == .noList { $0.start = .automatic }
+                if mistake == .image { $0.start = .members(addresses) }
+            }
+            try await self.expectRefusal(of: recovered)
+
+            // A supervisor starts it again while one of the others restarts.
+            await healthy[1].stop()
+            try await recovered.restart()
+            try await self.expectRefusal(of: recovered)
+            try await healthy[1].restart()
+            try await self.cluster.withClient(healthy) { client async throws in
+                #expect(try await self.cluster.rows(client) == [7, 8])
+            }
+            #expect(!healthy.contains { $0.hasFailed })
+
+            for node in healthy { await node.stop() }
+            try await recovered.restart()
+            try await self.cluster.withClient([recovered]) { client async throws in
+                #expect(try await self.cluster.rows(client) == [7])
+            }
+        }
+    }
+
+    @Test func recoveredNodeBeginsBesideAMinority() async throws {
+        try await self.cluster.withMembers { nodes in
+            try await self.fill(nodes)
+            await nodes[2].stop()
+            try await self.recover(nodes[0])
+            try await nodes[0].restart()
+            try await self.expectToGiveWay([nodes[1]], to: nodes[0])
+        }
+    }
+
+    /// Without the file, the directory is one that release 0.9.0 has recovered.
+    @Test(arguments: [(3, true), (3, false), (5, true)].prefix(sized(2, full: 3)))
+    func runningClusterGivesWayToANodeThatHasServed(count: Int, hasFile: Bool) async throws {
         try await self.cluster.withMembers(count) { nodes in
             try await self.fill(nodes)
             let old = Array(nodes[1...])
             try await self.recover(nodes[0])
+            if hasFile {
+                for node in old { await node.stop() }
+                try await nodes[0].restart()
+                try await self.cluster.withClient([nodes[0]]) { try await $0.execute("UPDATE t SET n = 7") }
+                await nodes[0].stop()
+                for node in old { try await node.restart() }
+            } else {
+                try FileManager.default.removeItem(atPath: nodes[0].configuration.dataDirectory + "/recovered-from")
+            }
             try await self.cluster.withClient(old) { try await $0.execute("INSERT INTO t VALUES (1)") }
             try await nodes[0].restart()
             try await self.expectToGiveWay(old, to: nodes[0])
@@ -57,20 +137,19 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true].prefix(sized(1, full: 2)))
-    func recoveredNodeOutlastsOldNodesThatStart(isFirst: Bool) async throws {
+    @Test(arguments: [false, true]) func oldNodesThatStartGiveWay(hasOtherList: Bool) async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             for node in nodes { await node.stop() }
             try await self.recover(nodes[0])
-            try await nodes[0].restart()
-            if isFirst { _ = try await nodes[0].node.waitUntilReady() }
+            try await nodes[0].restart { if hasOtherList { $0.start = .members([$0.address]) } }
+            _ = try await nodes[0].node.waitUntilReady()
             for node in nodes[1...] { try await node.restart() }
             try await self.expectToGiveWay(Array(nodes[1...]), to: nodes[0])
         }
     }
 
-    /// The clone has a list of its own, and the address of a member that is down.
+    /// The clone has a list of its own, and the address of a member that is down, but not its directory.
     @Test(.fullSizeOnly, arguments: [1, 3]) func cloneOnlyCausesAWarning(members: Int) async throws {
         try await self.cluster.withMembers(4, running: members) { index, addresses in
             members == 1 ? .bootstrap : .members(Array(addresses[..<3]))
@@ -78,17 +157,13 @@ import Testing
             try await self.fill(Array(nodes[..<members]))
             let addresses = nodes.map(\.configuration.address)
             let (originals, clone) = (Array(nodes[..<min(members, 2)]), nodes[2])
-            if members == 1 {
-                await nodes[0].stop()
-                try clone.copyData(of: nodes[0])
-                try await nodes[0].restart { $0.start = .members(Array(addresses[..<3])) }
-                await clone.stop()
-                var configuration = clone.configuration
-                configuration.id = nil
-                try await DqliteNode(configuration: configuration, logger: BackupSite.logger).recover()
-            } else {
-                try await self.recover(clone)
-            }
+            for node in [nodes[0], clone] { await node.stop() }
+            if members > 1 { try FileManager.default.removeItem(atPath: clone.configuration.dataDirectory) }
+            try clone.copyData(of: nodes[0])
+            try await nodes[0].restart { $0.start = .members(Array(addresses[..<3])) }
+            var configuration = clone.configuration
+            configuration.id = nil
+            try await DqliteNode(configuration: configuration, logger: BackupSite.logger).recover()
             try await clone.restart { ($0.start, $0.id) = (.members(Array(addresses[2...])), nil) }
             for restarts in [false, true] {
                 for node in originals where restarts { try await node.restart() }
@@ -142,13 +217,17 @@ import Testing
         }
     }
 
-    /// The recovered node has a list with other machines, so the old nodes must take it for a clone.
+    /// The old nodes have the address of the recovered one in their list, but it calls itself by another name.
     @Test func bothSidesWarnIfReplacedMachinesReturn() async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             for node in nodes { await node.stop() }
             try await self.recover(nodes[0])
-            try await nodes[0].restart { $0.start = .members([$0.address]) }
+            try await nodes[0].restart {
+                let name = DqliteAddress.hostname("localhost", port: $0.address.port!)
+                $0.advertisedAddress = name
+                $0.start = .members([name])
+            }
             _ = try await nodes[0].node.waitUntilReady()
             for node in nodes[1...] { try await node.restart() }
             for side in [[nodes[0]], Array(nodes[1...])] {
@@ -216,8 +295,8 @@ import Testing
                         if node === nodes[0] { $0.address = .hostname("127.0.0.4", port: port) }
                         $0.start = .membersNamed([.hostname("db", port: port)], count: count)
                     }
+                    _ = try await node.node.waitUntilReady()
                 }
-                for node in nodes { _ = try await node.node.waitUntilReady() }
                 try await self.cluster.withClient(Array(nodes[1...])) { try await $0.execute("DELETE FROM t") }
                 hosts.withLock { $0[0] = "127.0.0.4" }
                 try await self.expectToGiveWay(Array(nodes[1...]), to: nodes[0])

@@ -253,7 +253,7 @@ private final class Path: Sendable {
         }
     }
 
-    /// The first cluster loses its disk. The next one begins empty, is then recovered, and finally imported.
+    /// The first cluster loses its disk. The next one begins without the location, is recovered, and then imported.
     @Test func emptyClusterWarnsBesideAnotherHistory() async throws {
         try await BackupSite.with { site in
             try await self.cluster.withMembers(1, running: 0) { nodes in
@@ -269,9 +269,11 @@ private final class Path: Sendable {
                 try await node.restart { site.configure(&$0) }
                 #expect(try await warnings(after: "CREATE TABLE t (n)") == [])
                 let first = try #require(try await self.cluster.status(nodes).clusterID)
-                for losesData in [true, false] {
-                    try await node.restart(losesData: losesData)
-                    let found = try await warnings(after: "CREATE TABLE t\(losesData) (n)")
+                try await node.restart(losesData: true) { $0.continuousBackup = .init() }
+                _ = try await node.node.waitUntilReady()
+                for start in 1...2 {
+                    try await node.restart { site.configure(&$0) }
+                    let found = try await warnings(after: "CREATE TABLE t\(start) (n)")
                     #expect(found.count == 1 && found.allSatisfy { $0.contains("has the history of \(first);") })
                 }
                 #expect(node.hasLogged("This cluster began empty"))

@@ -74,7 +74,9 @@ import Testing
         c.listChecksum = 7
         #expect(
             self.step(a, self.node("b:1"), c)
-                == .wait("c:1 has a different list of members or none, or is being repaired"))
+                == .wait(
+                    "c:1 has a different list of members or none, is being repaired, or has found no empty backup "
+                        + "location yet"))
     }
 
     @Test func nodeJoinsExistingCluster() {

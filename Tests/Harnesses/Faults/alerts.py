@@ -170,12 +170,14 @@ def other_backup_setting() -> None:
 
 
 def empty_beside_backup() -> None:
-    """A cluster loses all its data, and forms again."""
+    """A cluster loses all its data, forms again without its backup location, and then gets that."""
     with tempfile.TemporaryDirectory() as backup, running(dqlite, 1, [*HTTP, "--backup-to", backup]) as cluster:
         with expecting(cluster, "DqliteNodeWarns"):
             node = cluster.leader()
             node.local.stop()
             shutil.rmtree(node.folder)
+            node.local.start("--members", cluster.members)
+            node.local.stop()
             cluster.start(node)
             wait_for_log(cluster, "This cluster began empty")
 

@@ -80,6 +80,14 @@ extension DqliteNodeConfiguration {
         }
     }
 
+    var hasBackupLocation: Bool { self.continuousBackup.isEnabled || self.backups.directory != nil }
+
+    /// Whether the node accepts connections. It does not if nothing has asked for an address, or for other nodes.
+    package var opensPort: Bool {
+        !self.lacksAddress || self.advertisedAddress != nil || self.listeningSocket != nil
+            || !self.bootstraps(as: self.id ?? 1)
+    }
+
     /// The ID that dqlite gives to the node that creates a cluster.
     static let bootstrapID: UInt64 = 0x2dc1_7185_8c31_55be
 

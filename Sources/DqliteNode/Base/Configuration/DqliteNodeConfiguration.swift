@@ -17,11 +17,12 @@ public struct DqliteNodeConfiguration: Sendable {
     /// the cluster already has at the node's address. If there is no such member, it is a number that depends only on
     /// the address, or a random number if the port is 0.
     public var id: UInt64?
-    /// How the node becomes a member of a cluster. Ignored if its data directory already belongs to a cluster.
+    /// How the node becomes a member of a cluster. A node that already belongs to one stays in it. If it runs alone, it
+    /// stops when these addresses lead to an unrelated cluster.
     public var start = Start.automatic
     /// The address on which the node listens. Port 0 selects a free port. If other machines can reach the address, also
     /// set ``tls``.
-    public var address: DqliteAddress
+    public var address: DqliteAddress { didSet { self.lacksAddress = false } }
     /// The descriptor of a TCP socket that is already bound, such as one from systemd. The default, `nil`, makes the
     /// node bind its own.
     ///
@@ -131,8 +132,8 @@ public struct DqliteNodeConfiguration: Sendable {
     var previousClusterSecret: ClusterSecret?
     /// The flags and variables from which this configuration was read, by the name of their setting.
     var spellings: [String: Spelling] = [:]
-    /// An unknown variable that resembles a missing one with which the node would find its cluster.
-    var misspelling: (found: String, meant: String)?
+    /// Whether ``address`` has the default of a database, which stands for no address.
+    package var lacksAddress = false
 
     /// The name under which a setting was read, and the value that it then had.
     struct Spelling: Sendable {
@@ -143,9 +144,10 @@ public struct DqliteNodeConfiguration: Sendable {
     /// How a node becomes a member of a cluster.
     public enum Start: Sendable, Hashable {
         /// ``bootstrap`` for the ID 1 (and for 0x2dc171858c3155be, dqlite's bootstrap ID), and ``wait`` for any other
-        /// ID.
+        /// ID. A node without data that other machines can reach needs an explicit ``DqliteNodeConfiguration/id``.
         case automatic
-        /// Creates a cluster with this node as its only member.
+        /// Creates a cluster with this node as its only member. Like any new cluster, it waits while a backup location
+        /// has the data of another one.
         case bootstrap
         /// Waits until a client adds the node to a cluster.
         case wait

@@ -1,5 +1,7 @@
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
+import Logging
 import NIOCore
 
 /// Finds the nodes of other clusters at the addresses of this node's list, because clients would use them too
@@ -40,13 +42,34 @@ extension Enrollment {
 
     /// Returns the greetings of the nodes that respond, by address. Their IDs may be those of members, so this node
     /// learns no address from them.
-    private func greet(_ addresses: Set<String>) async -> [String: PeerHello] {
-        let greetings = addresses.sorted().map {
-            ($0, self.member.greeting(at: $0, on: self.member.peers.eventLoops.next()))
-        }
-        var responses: [String: PeerHello] = [:]
-        for (address, greeting) in greetings { responses[address] = try? await greeting.getUnlessCanceled() }
-        return responses
+    func greet(_ addresses: Set<String>) async -> [String: PeerHello] {
+        await self.member.greeter.greet(addresses, with: self.member.peers)
+    }
+
+    /// Throws an error if this node runs alone, and its list leads to an unrelated cluster. It can neither join that
+    /// one with its data, nor tell which of the two is the right one.
+    func checkRunsAloneRightly(beside responses: [String: PeerHello]) throws(DqliteNodeError) {
+        guard self.runsAlone, let own = self.member.greeter.configuredCluster else { return }
+        let unrelated = responses.filter { $0.value.cluster.map { $0 != own && !$0.isRelated(to: own) } ?? false }
+        guard let address = unrelated.keys.min() else { return }
+        throw DqliteNodeError(.cluster, Greeter.conflict(self.member.address, address))
+    }
+
+    /// Keeps greeting the addresses of `--join` while this node has a cluster of its own, because their nodes may start
+    /// later. Throws an error if the node has to stop.
+    func watchAddressesToJoin() async throws {
+        let addresses = Set(self.start.addressesToJoin)
+        guard !addresses.isEmpty, self.runsAlone else { return }
+        self.member.logger.notice(
+            "This node is the only member of its own cluster, so it joins no other",
+            metadata: ["dqlite.members": "\(addresses.sorted().joined(separator: ", "))"])
+        repeat {
+            try self.checkRunsAloneRightly(beside: await self.greet(addresses))
+        } while try await !self.member.state.wait(until: { _ in !self.runsAlone }, atMost: Self.searchInterval)
+    }
+
+    private var runsAlone: Bool {
+        self.member.isMember && self.member.driver.view.configuration.servers.count == 1
     }
 }
 
@@ -58,8 +81,10 @@ extension Founders {
     }
 
     /// Returns why a node has to stop if `dqlite recover` has replaced its cluster, because both would accept writes.
-    /// A clone is recovered too, but has another list. If it has the same names in its own DNS, it calls itself by
-    /// another name than the one that leads to it here.
+    /// A clone is recovered too, but has another list, and not the place of a member. If it has the same names in its
+    /// own DNS, it calls itself by another name than the one that leads to it here.
+    ///
+    /// A recovered node responds only after ``Takeover`` has found that this cluster does not work.
     ///
     /// - Parameter responses: The greetings of the nodes that it has dialed, by their address in this list.
     func reasonToGiveWay(to responses: [String: PeerHello], as member: Membership) -> DqliteNodeError? {
@@ -68,9 +93,12 @@ extension Founders {
         guard let own = member.greeter.configuredCluster, checksum != 0, node.secret != nil || !node.needsSecret else {
             return nil
         }
+        let configuration: Configuration = member.driver.view.configuration
         let successors = responses.filter { address, other in
-            other.address == address && other.listChecksum == checksum
-                && other.provesRecovery(from: own, with: member.driver.view.configuration)
+            let directory = DirectoryID(rawValue: other.directoryID)
+            let hasPlace: Bool = configuration.hasMember(at: address, in: directory, besides: member.id)
+            return other.address == address && (hasPlace || other.listChecksum == checksum)
+                && other.provesRecovery(from: own, with: configuration)
         }
         return successors.keys.min().map { address in
             DqliteNodeError(
@@ -94,6 +122,19 @@ extension PeerHello {
 }
 
 extension Greeter {
+    /// Returns the greetings of the other nodes that respond at these addresses, by address.
+    func greet(_ addresses: Set<String>, with peers: PeerClient) async -> [String: PeerHello] {
+        let greetings = addresses.subtracting([self.node.address]).sorted().map { address in
+            let greeting = peers.dialPeer(address, peers.eventLoops.next()).always { result in
+                if case .failure(let error as TLSFailure) = result { self.log(error, about: address) }
+            }.flatMap { channel in self.introduce(to: channel).always { _ in channel.close(promise: nil) } }
+            return (address, greeting)
+        }
+        var responses: [String: PeerHello] = [:]
+        for (address, greeting) in greetings { responses[address] = try? await greeting.getUnlessCanceled() }
+        return responses
+    }
+
     /// Logs a node that belongs to another cluster than this member, and returns whether it does.
     fileprivate func noteIfForeign(_ node: PeerHello, at address: String) -> Bool {
         guard let own = self.configuredCluster, let cluster = node.cluster, cluster != own else { return false }

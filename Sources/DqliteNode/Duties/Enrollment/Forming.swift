@@ -4,24 +4,32 @@ import Logging
 import NIOCore
 
 /// Forms a cluster with the nodes in a list, or joins the cluster to which one of them already belongs.
-struct Forming: Sendable {
+struct Forming {
     let founders: Founders
     let joining: Joining
+    /// The locations that must have no backup before this node takes part in creating a cluster.
+    let backups: EarlierBackups?
+    /// Called with what they have while the node waits.
+    let report: (EarlierBackups.Finding) -> Void
 
     private var member: Membership { self.joining.member }
 
     /// The reason why a node in repair takes no part in creating a cluster (rule 45).
     private static let repair =
         "this node is being repaired, and no member of its cluster responds; delete nothing, and see docs/recovery.md"
+    private static let backup = "no cluster forms until the backup locations are known to be empty"
 
     /// Waits until this node belongs to a cluster. If the nodes in the list cannot form one, throws the reason.
     func run() async throws {
         var lastReason = ""
-        var founders = self.founders
+        var current = self.founders
         try await Backoff().retry {
-            founders = await founders.refreshed()
-            if self.member.greeter.node.isRepairing {
-                founders = Founders(founders.list, discovery: founders.discovery, obstacle: Self.repair)
+            current = await current.refreshed()
+            var founders = current
+            let finding: EarlierBackups.Finding = self.backups?.finding.current ?? .nothing
+            if self.member.greeter.node.isRepairing || finding != .nothing {
+                let obstacle: String = finding == .nothing ? Self.repair : Self.backup
+                founders = Founders(founders.list, discovery: founders.discovery, obstacle: obstacle)
             }
             self.member.greeter.setList(checksum: founders.checksum)
             let start = ContinuousClock.now
@@ -38,7 +46,10 @@ struct Forming: Sendable {
             own.newestVersion = UInt64(self.member.greeter.node.version.rawValue)
             own.listChecksum = founders.checksum
             let reason: String
-            switch founders.nextStep(own: own, responses: responses) {
+            let step: Founders.Step = founders.nextStep(own: own, responses: responses)
+            // The backup of the cluster that the node joins is no obstacle.
+            self.report(step == .join ? .nothing : finding)
+            switch step {
             case .refuse(let reason): throw DqliteNodeError(.cluster, reason)
             case .join:
                 let role = founders.role(of: self.member.address)

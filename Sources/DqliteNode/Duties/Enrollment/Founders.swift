@@ -85,7 +85,9 @@ struct Founders: Sendable {
         for founder in self.list {
             guard let node = nodes[founder.address] else { return .wait("\(founder.address) does not respond") }
             guard node.listChecksum == self.checksum else {
-                return .wait("\(founder.address) has a different list of members or none, or is being repaired")
+                return .wait(
+                    "\(founder.address) has a different list of members or none, is being repaired, or has found no "
+                        + "empty backup location yet")
             }
             guard founder.id ?? node.serverID == node.serverID else {
                 return .refuse(

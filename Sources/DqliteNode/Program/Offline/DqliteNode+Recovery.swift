@@ -64,6 +64,7 @@ extension DqliteNode {
             if try conversion.isInterrupted { try conversion.run(configuration.log, logger: logger) }
             let damaged: [DatabaseKey] = try self.checkData(in: directory, acceptsDamage: acceptsDamage, work: work)
             try conversion.run(configuration.log, logger: logger)
+            let earlier: PendingRecovery? = try directory.pendingRecovery()
             let identity = try directory.setIdentity(
                 nodeID: id, address: own.address.description, promise: .microseconds(old?.promise ?? 0))
             do {
@@ -75,7 +76,10 @@ extension DqliteNode {
                 try directory.acceptDamage(of: damaged, at: log.status.checkpoints)
                 // This changes only the log, and appends the new configuration as its last step. A crash therefore
                 // leaves either the old cluster or the new one.
-                try log.recover(identity, members: members)
+                try log.recover(identity, members: members) { index, old in
+                    // After two recoveries in a row, the nodes that may still run are those from before the first.
+                    try directory.save(PendingRecovery(index: index, old: earlier?.old ?? old))
+                }
                 try directory.setMoved(to: "")
                 try Files.remove(directory.copyMark)
                 try Files.syncDirectory(path)
@@ -135,9 +139,13 @@ extension StoredData {
 
 extension Log {
     /// Appends the configuration of a new cluster.
-    fileprivate func recover(_ identity: NodeIdentity, members: [DqliteServer]) throws {
+    ///
+    /// - Parameter willAppend: Called first, with the index of the entry and the configuration that it replaces.
+    fileprivate func recover(
+        _ identity: NodeIdentity, members: [DqliteServer], willAppend: (LogIndex, Configuration) throws -> Void
+    ) throws {
         let status = self.status
-        guard status.lastIndex > .zero, let old = try self.start.configurations.last?.configuration else {
+        guard status.lastIndex > .zero, var old = try self.start.configurations.last?.configuration else {
             throw DqliteNodeError.hasNoCluster
         }
         var new = Configuration(version: max(old.version, .minimum))
@@ -156,6 +164,8 @@ extension Log {
         // A repetition on a copy of the recovered directory keeps the ID. Every other recovery needs a new one, even if
         // it has the same data and the same servers, because the earlier cluster may have stored other entries.
         new.cluster = members.count > 1 && old.servers == new.servers ? cluster : cluster.recovered()
+        old.cluster = cluster
+        try willAppend(status.lastIndex.next, old)
         // Use a new term, because lost members may have different entries in the last one.
         let term = Term(max(self.hardState.term, status.lastTerm).rawValue + 1)
         try self.save(HardState(term: term))

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteRaft
 
 extension DqliteNodeConfiguration {
     /// Returns the name of a setting for a message: its flag or variable, or its property if the program has set it.
@@ -23,6 +24,17 @@ extension DqliteNodeConfiguration {
         }
         try self.validateSecurity()
         try self.validateStart()
+    }
+
+    /// Throws an error if the node opens no port, although other nodes must reach it.
+    ///
+    /// - Parameter cluster: The newest configuration in its log.
+    func checkHasPort(for cluster: Configuration?, as id: UInt64) throws(DqliteNodeError) {
+        guard !self.opensPort, !(cluster.map { $0.servers.map(\.id) == [NodeID(id)] } ?? self.bootstraps(as: id))
+        else { return }
+        throw Self.error(
+            "\(self.dataDirectory) belongs to a cluster with other nodes, but this node has no address; set "
+                + "\(self.name(of: .address)) and \(self.name(of: .members))")
     }
 
     private func validateSecurity() throws(DqliteNodeError) {

@@ -57,8 +57,9 @@ extension Setting {
     static let join = Setting(
         "join", SettingFormat.addresses.optional, \.join, property: "start",
         help: """
-            Addresses of one or more nodes of a cluster to join, as HOST:PORT[,HOST:PORT…]. A node that is already in \
-            a cluster ignores this option. The node never creates a cluster.
+            Addresses of one or more nodes of a cluster to join, as HOST:PORT[,HOST:PORT…]. The node never creates a \
+            cluster, and stays in the one that it has. If it runs alone, it stops when it finds an unrelated cluster \
+            there.
             """)
 
     static let role = Setting(
@@ -69,7 +70,8 @@ extension Setting {
         help: """
             The node's ID in the cluster, which can never change. By default, it depends on the node's address with \
             --members and --join, and is 1 otherwise. Without --members and --join, a new node with ID 1 creates a \
-            cluster, and a new node with another ID waits until a client adds it to one.
+            cluster, and a new node with another ID waits until a client adds it to one. A new node that other \
+            machines can reach needs one of the three settings.
             """)
 
     static let restored = Setting(
