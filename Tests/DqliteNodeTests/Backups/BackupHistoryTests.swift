@@ -205,7 +205,9 @@ import Testing
     }
 
     @Test func followersShowThatTheyCouldNotStoreTheBackup() async throws {
-        try await self.cluster.withMembers(running: 0) { nodes in
+        try await self.cluster.withMembers { nodes in
+            // No cluster forms while a location is missing.
+            try await self.cluster.waitForVoters(nodes)
             let path = nodes[0].configuration.dataDirectory
             for (node, location) in zip(nodes, [path + ".backup", path + ".unmounted/backup", nil]) {
                 try await node.restart { $0.continuousBackup.location = location }

@@ -148,7 +148,7 @@ struct ContinuousBackupTests {
                     await member.backup.status.storeChanges(within: .seconds(60))
                     #expect(site.requests.count { $0.method == "put" } == before + 1)
                 }
-                try await BackupSite.wait { site.requests.count { $0.method == "list" } == 4 }
+                try await BackupSite.wait { site.requests.count { $0.method == "list" } == 5 }
                 let count = site.requests.count
                 for _ in 0..<360 { await member.backup.status.storeChanges(within: .seconds(60)) }
                 #expect(site.requests.count == count)

@@ -37,6 +37,8 @@ import Testing
     @Test func checkCoversTheBackupsOfAllClusters() async throws {
         try await withTemporaryDirectoryAsync { path in
             for _ in 0..<2 {
+                // No cluster forms beside the backup of another one.
+                try await Tool.withNode(in: path, []) { _ in }
                 try await Tool.withNode(in: path, ["--backup-to", path + "/backup"]) {
                     _ = try await self.sql(Self.table, in: "shop", on: $0)
                 }

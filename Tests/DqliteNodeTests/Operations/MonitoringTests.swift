@@ -102,8 +102,12 @@ struct MonitoringTests {
 
     @Test func showsFailedAndCompleteBackups() async throws {
         try await PrintedCluster.with { cluster in
-            try await cluster.run("touch backups")
             let options = "--backup-dir \(cluster.path)/backups --backup-interval 1s"
+            try cluster.startMembers([1], "10.0.0.1:9001", options: options)
+            try await cluster.waitUntilHealthy(voters: [1])
+            cluster.stop(1)
+            try await cluster.run("rm -rf backups")
+            try await cluster.run("touch backups")
             try cluster.startMembers([1], "10.0.0.1:9001", options: options)
             try await cluster.waitUntilHealthy(voters: [1])
             try await cluster.sql("CREATE TABLE t (x)")
@@ -120,6 +124,10 @@ struct MonitoringTests {
 
     @Test func strictStatusFailsUntilTheBackupWorks() async throws {
         try await PrintedCluster.with { cluster in
+            // No cluster forms while its location is missing.
+            try cluster.startMembers([1], "10.0.0.1:9001")
+            try await cluster.waitUntilHealthy(voters: [1])
+            cluster.stop(1)
             try cluster.startMembers([1], "10.0.0.1:9001", options: "--backup-to \(cluster.path)/mount/backup")
             try await cluster.waitUntilHealthy(voters: [1])
             try await cluster.sql("CREATE TABLE t (x)")

@@ -1,9 +1,10 @@
+import TestTraits
 import Testing
 
 @testable import DqliteNode
 
 /// A node follows a setting, or refuses to start.
-@Suite struct UnknownVariableTests {
+@Suite(.exclusive) struct UnknownVariableTests {
     private func read(_ line: String) throws -> NodeSettings {
         let parts: [Substring] = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         return try NodeSettings.program(flags: ["data-dir": ["d"]], variables: [String(parts[0]): String(parts[1])])
