@@ -49,9 +49,8 @@ import Testing
                 for node in others { try await node.restart() }
                 for node in others { _ = try await node.node.waitUntilReady() }
             }
-            try await first.restart {
-                if situation != .lacksList { $0.start = .members(nodes.map(\.configuration.address)) }
-            }
+            let addresses = nodes.map(\.configuration.address)
+            try await first.restart { if situation != .lacksList { $0.start = .members(addresses) } }
             try await self.cluster.withClient([first]) { try await $0.execute("INSERT INTO t VALUES (3)") }
             try await self.cluster.withClient(others) { client async throws in
                 try #require(try await self.cluster.rows(client) == [1, 2, 3])
@@ -72,7 +71,8 @@ import Testing
             try await nodes[1].restart { $0.start = .wait }
             _ = try await nodes[1].node.waitUntilReady()
             try #require(nodes[1].node.status?.servers.count == 2)
-            try await nodes[0].restart { $0.start = .members(nodes.map(\.configuration.address)) }
+            let addresses = nodes.map(\.configuration.address)
+            try await nodes[0].restart { $0.start = .members(addresses) }
             try await within(.seconds(10)) { nodes[0].node.status?.isServing == true }
         }
     }

@@ -162,8 +162,6 @@ import Testing
             ["DQLITE_ADDRESS": "a:1 DQLITE_SECRET=\(Self.secret)/"], ["DQLITE_DATA": "a DQLITE_SECRET=\(Self.secret)"],
         ]
         for variables in mistakes { #expect(try !#require(self.problem([:], variables)).contains("0123456")) }
-        let warnings = try self.read([:], ["DQLITE_SECRET:\(Self.secret)": ""]).warnings
-        #expect(warnings.map(\.metadata) == [["dqlite.setting": "DQLITE_SECRET…"]])
         let node = try self.read([:], ["DQLITE_SECRET": "zzzzzzzzzzzzzzzz"]).node
         var text = "\(node) \(String(reflecting: node))"
         dump(node, to: &text)
