@@ -31,6 +31,8 @@ import Testing
                     #expect(try await (database.node.waitUntilReady().port != 0) == hasAddress)
                     let status = try await database.cluster.status()
                     #expect(status.isHealthy && status.members.count == 1)
+                    // The dqlite encoding lacks the following requests.
+                    if hasAddress { return }
                     #expect(try await database.databaseNames() == ["test"])
                     try await database.backup(to: path + "/copy.db")
                     try await database.importDatabase(named: "test", from: path + "/copy.db", replacing: true)

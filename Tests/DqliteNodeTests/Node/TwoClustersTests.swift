@@ -45,14 +45,15 @@ import Testing
     }
 
     enum Mistake: CaseIterable {
-        case usualCommand, otherList, noList, twoRecoveries
+        case usualCommand
         /// A fourth machine starts from the image of a member, and the members have yet to restart with its address.
         case image
         /// The cluster has replaced another voter since the node has stopped.
         case changedMembers
+        case otherList, noList, twoRecoveries
     }
 
-    @Test(arguments: Mistake.allCases)
+    @Test(arguments: Mistake.allCases.prefix(sized(2, full: 6)))
     func recoveredNodeRefusesBesideAWorkingCluster(mistake: Mistake) async throws {
         try await self.cluster.withMembers(4, running: 3) { _, addresses in
             .members(Array(addresses[..<3]))
