@@ -30,7 +30,7 @@ extension Raft {
 
     mutating func electionTimedOut() {
         self.resetElectionTimer()
-        guard self.isOnlyVoter || !self.protectsLeader else { return }
+        guard self.isOnlyVoter ? self.mayElectItself : !self.protectsLeader else { return }
         // Such a node must still lead if the healthy voters lack some of its entries.
         let leftToOthers: Int = self.cannotServe ? Self.electionsLeftToOthers : self.isBehind ? 1 : 0
         if !self.isOnlyVoter, self.skippedElections < leftToOthers {

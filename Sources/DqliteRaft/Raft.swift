@@ -117,6 +117,8 @@ package struct Raft: Sendable {
     package var isBehind = false
     /// The newest committed entry that frees disk space. The owner keeps it up to date.
     package var lastDeletion = LogIndex.zero
+    /// Whether this node may start an election while it is the only voter. Its owner knows if it has an old copy.
+    package var mayElectItself = true
     /// Whether the last message of a leader had ``DataReport/urges``.
     package internal(set) var isUrged = false
     /// The number of election timeouts that this node has left to others since it last knew a leader.

@@ -21,6 +21,8 @@ public struct DqliteCluster: Sendable {
     private var configuration: DqliteConnectionConfiguration
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
+    /// Reaches a node in this process that has no port.
+    fileprivate var dialer: Dialer?
 
     /// - Parameters:
     ///   - members: The addresses of one or more nodes. The calls learn the others from them.
@@ -158,8 +160,16 @@ public struct DqliteCluster: Sendable {
     func withConnection<Value>(
         to address: DqliteAddress, _ body: (DqliteConnection) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
-        let connection = try await DqliteConnection.connect(
-            to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
+        let connection: DqliteConnection
+        if address.port == 0, let link = try await self.dialer?.connect(to: address) {
+            connection = DqliteConnection(
+                link: link, sessionID: link.makeSession(), opened: DatabaseResponse(), address: address, database: "",
+                configuration: self.configuration, eventLoopGroup: self.eventLoopGroup, logger: self.logger)
+        } else {
+            connection = try await DqliteConnection.connect(
+                to: address, configuration: self.configuration, eventLoopGroup: self.eventLoopGroup,
+                logger: self.logger)
+        }
         let result = await Result.of { () throws(DqliteError) in try await body(connection) }
         await connection.close()
         return try result.get()
@@ -187,8 +197,10 @@ public struct DqliteCluster: Sendable {
 extension DqliteClient {
     /// Shows and changes the members of the cluster, at the addresses that this client knows now.
     public var cluster: DqliteCluster {
-        DqliteCluster(
+        var cluster = DqliteCluster(
             members: self.board.members + self.configuration.seeds, configuration: self.dialer.configuration,
             eventLoopGroup: self.dialer.eventLoopGroup, logger: self.logger)
+        if self.dialer.hasLocalNode { cluster.dialer = self.dialer }
+        return cluster
     }
 }

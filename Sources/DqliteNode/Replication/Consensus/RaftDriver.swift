@@ -355,6 +355,9 @@ package final class RaftDriver: Replicator {
     /// Stops writing to the log, because a snapshot is about to replace it.
     func prepareForInstallation() { self.work { core, now in core.handle(.installing, now: now) } }
 
+    /// Sets ``Raft/mayElectItself`` from the next tick on. Blocks while another thread uses the disk for the core.
+    func setMayElectItself(_ isAllowed: Bool) { self.core.withLock { $0.raft.mayElectItself = isAllowed } }
+
     /// Reads the state of the core. Blocks while another thread uses the disk for it.
     package func inspect<Value: Sendable>(_ body: (RaftCore) -> Value) -> Value { self.core.withLock { body($0) } }
 

@@ -104,7 +104,7 @@ struct BackupKeeper: Sendable {
         guard !status.otherClusters.isEmpty else { return nil }
         return "its cluster began empty, but the backup location has the history of "
             + status.otherClusters.joined(separator: " and ")
-            + #"; see "The cluster is empty, but has a backup" in docs/recovery.md"#
+            + #"; see "The nodes are empty, but have a backup" in docs/recovery.md"#
     }
 
     /// Lists the storage until that has worked once. Otherwise, wrong keys would show only after a failover.
