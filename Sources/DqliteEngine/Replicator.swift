@@ -30,6 +30,10 @@ package protocol Replicator: AnyObject, Sendable {
     /// steps.
     var holdsLease: Bool { get }
 
+    /// Whether the lease is too weak for a linearizable result, which then needs ``confirmLeadership(_:)`` (rule 28).
+    /// Read this after ``holdsLease``.
+    var needsRounds: Bool { get }
+
     /// Asks the other nodes to confirm that this node was the leader at some time after the call. `completion` is
     /// called exactly once, on any thread. It receives `true` if they confirm this, and if this node has applied every
     /// write that was acknowledged before the call.

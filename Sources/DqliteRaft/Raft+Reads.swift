@@ -10,8 +10,8 @@ extension Raft {
         self.checkInvariants()
         defer { self.checkInvariants() }
         if self.storageHasFailed { throw .storageFailed }
-        guard let leadership = self.leadership else { throw .notLeader(leader: self.leader) }
-        guard leadership.reads.count < self.settings.maximumWaitingReads else {
+        guard let count = self.leadership?.reads.count else { throw .notLeader(leader: self.leader) }
+        guard count < self.settings.maximumWaitingReads else {
             throw .queueFull(limit: self.settings.maximumWaitingReads)
         }
         self.leadership?.reads.add(context)
@@ -26,23 +26,41 @@ extension Raft {
 
     /// Starts a heartbeat round if reads are waiting. Until an entry of its term is committed, the leader does not know
     /// the commit index, so reads must wait (thesis 6.4, step 1).
+    ///
+    /// The round does not postpone the next regular heartbeat, because it may go to only some of the peers.
     mutating func beginReadRound() {
-        if self.leadership?.reads.needsRound == true, self.hasCommittedInTerm { self.beginRound() }
+        // This is set after each tick. Asking all peers then replaces a voter that has failed or become slow.
+        if self.leadership?.announcesCommit == true { self.leadership?.reads.quickest = [] }
+        guard self.leadership?.reads.needsRound == true, self.hasCommittedInTerm else { return }
+        let (now, settings) = (self.now, self.settings)
+        self.leadership?.beginRound(now: now, settings: settings)
+        self.startWaitingReads()
     }
 
     mutating func startWaitingReads() {
-        guard let leadership = self.leadership else { return }
-        if leadership.reads.needsRound, self.hasCommittedInTerm {
-            self.leadership?.reads.start(round: leadership.round, index: self.commitIndex)
+        guard let round = self.leadership?.round else { return }
+        if self.leadership?.reads.needsRound == true, self.hasCommittedInTerm {
+            self.leadership?.reads.start(round: round, index: self.commitIndex)
         }
         // A configuration change can remove the voters for which a pending read waits.
         self.confirmReads()
     }
 
     mutating func confirmReads() {
-        guard let round = self.quorum(own: UInt64.max, { $0?.roundAcknowledged ?? 0 }) else { return }
-        self.readStates += self.leadership?.reads.confirmed(through: round) ?? []
+        guard self.leadership?.reads.inFlight.isEmpty == false,
+            let round = self.quorum(own: UInt64.max, { $0?.roundAcknowledged ?? 0 }),
+            let confirmed = self.leadership?.reads.confirmed(through: round), !confirmed.isEmpty
+        else { return }
+        self.readStates += confirmed
+        let quickest: [NodeID]? = self.leadership?.peers.compactMap { peer in
+            peer.roundAcknowledged >= round && self.configuration.isVoter(peer.id) ? peer.id : nil
+        }
+        self.leadership?.reads.quickest = quickest ?? []
     }
+
+    /// Whether a linearizable read needs a round of heartbeats even while the lease lasts (rule 28). A hypervisor can
+    /// stop the clock that ends the lease, but no node can replace an only voter.
+    package var needsRounds: Bool { !self.settings.leases && !self.isOnlyVoter }
 
     /// The time at which this leader's lease ends, or `nil` if it has no lease.
     ///
@@ -54,8 +72,7 @@ extension Raft {
     /// none while it is removing itself as a voter, because a single remaining voter can elect itself without asking
     /// other nodes.
     package var leaseEnd: MonotonicInstant? {
-        guard self.settings.leases, self.hasCommittedInTerm, let leadership = self.leadership,
-            self.configuration.isVoter(self.id), !leadership.leaseForfeited
+        guard self.hasCommittedInTerm, self.leadership?.leaseForfeited == false, self.configuration.isVoter(self.id)
         else { return nil }
         let never = MonotonicInstant(.seconds(-1 << 40))
         let end = self.quorum(own: self.now + self.settings.leaseDuration) { $0?.leaseEnd ?? never }

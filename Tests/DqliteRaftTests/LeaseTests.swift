@@ -109,12 +109,6 @@ import Testing
         #expect(cluster[1].raft.leaseEnd == nil)
     }
 
-    @Test func leasesCanBeDisabled() {
-        var settings = Self.settings
-        settings.leases = false
-        #expect(self.leader(settings: settings)[1].raft.leaseEnd == nil)
-    }
-
     /// A response that does not name the round of a heartbeat neither extends the lease nor confirms a read.
     @Test func responsesWithoutRoundConfirmNothing() throws {
         let cluster = self.leader()

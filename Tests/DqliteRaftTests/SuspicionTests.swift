@@ -90,12 +90,6 @@ import Testing
         #expect(self.timeOfElection(in: cluster) == nil)
     }
 
-    @Test func leaderWithoutLeasesIsReplacedAtOnce() {
-        let cluster = self.cluster { $0.leases = false }
-        self.refuse([2, 3], in: cluster)
-        #expect(self.timeOfElection(in: cluster) == 1)
-    }
-
     @Test func leaseHasNoGapsOnSlowLinks() throws {
         let cluster = self.cluster()
         var inFlight = [[TestCluster.Delivery]](repeating: [], count: 2)

@@ -16,7 +16,7 @@ enum Wait {
 /// The pager knows the newest transaction that a connection has seen, whatever its statements were. The state is
 /// committed when that transaction is applied. It was current if this node has been the leader at some time since the
 /// request began. The commit of the request's own pages proves that. Other commits do not, because a majority may have
-/// acknowledged them before the request arrived.
+/// acknowledged them before the request arrived. Otherwise, the proof is a round of heartbeats or the lease (rule 28).
 extension StatementRunner {
     /// Returns what the rows that were computed so far have to wait for, or `nil` if they can be sent.
     func waitOfPart() -> Wait? {
@@ -33,8 +33,15 @@ extension StatementRunner {
         // Even a response that shows no data must wait for the request's own commits, because it reports their outcome.
         execution.gate.transaction = execution.effects.commits?.last
         execution.gate.needsProof = false
+        // A script can end one transaction and begin the next.
+        if !execution.isAtFirstStatement || !self.hasSnapshotInTransaction { self.isSnapshotConfirmed = false }
         if self.respondsEarly() { return response }
-        if self.showsState(response) || self.startsTurn { self.requireSeenState() }
+        if self.showsState(response) || self.startsTurn {
+            self.requireSeenState()
+        } else if self.isRollback(response) {
+            // No commit will prove what the transaction has read under the write lock.
+            execution.gate.needsProof = self.database.needsRounds
+        }
         #if PlantedDefects
             if self.has(.provesOnlySomeErrors), case .failure(let error) = response,
                 ![1, 19].contains(error.code & 0xff)
@@ -74,6 +81,17 @@ extension StatementRunner {
         }
     }
 
+    /// Returns `true` if a response that shows no state is that of ROLLBACK, even if it has found no transaction.
+    private func isRollback(_ response: Execution.Response) -> Bool {
+        switch response {
+        case .result, .rows: !self.isInTransaction
+        case .failure(let error): !self.isInTransaction && error.code != FailureCode.notLeader
+        case .empty, .statement, .heldRows, .rejection, .stopped, .lost: false
+        }
+    }
+
+    private var hasSnapshotInTransaction: Bool { self.isInTransaction && self.overlay?.connection.hasSnapshot == true }
+
     private func requireSeenState() {
         let execution = self.running
         execution.gate.transaction = execution.run.view == .overlay ? self.overlay?.seen.transaction : nil
@@ -110,8 +128,12 @@ extension StatementRunner {
             execution.gate.transaction = nil
         }
         guard execution.gate.needsProof, !execution.gate.isProven else { return nil }
-        execution.gate.isProven = self.database.holdsLease(in: execution.gate.term)
-        return execution.gate.isProven ? nil : .leadership
+        execution.gate.isProven = self.database.leaseIsProof(in: execution.gate.term)
+        if execution.gate.isProven { return nil }
+        // In a transaction, the lease is enough if the end will prove what was read under the write lock, or if a round
+        // has proved the snapshot. The request does not count as proven, because it may still end the transaction.
+        let hasOtherProof: Bool = self.isInTransaction && (self.holdsWriteLock || self.isSnapshotConfirmed)
+        return hasOtherProof && self.database.holdsLease(in: execution.gate.term) ? nil : .leadership
     }
 
     /// Records how the wait that ``nextWait()`` returned has ended.
@@ -132,6 +154,7 @@ extension StatementRunner {
             return nil
         case .committed:
             execution.gate.isProven = self.database.newestTerm == execution.gate.term
+            self.isSnapshotConfirmed = execution.gate.isProven && self.hasSnapshotInTransaction
             return execution.gate.isProven ? nil : .leadershipLost
         }
     }

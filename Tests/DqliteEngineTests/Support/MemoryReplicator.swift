@@ -24,6 +24,7 @@ final class MemoryReplicator: Replicator {
         /// Whether to accept commands of an earlier term. This is a planted defect.
         var ignoresTerm = false
         var holdsLease = true
+        var needsRounds = false
         /// Whether another node has become the leader without this node's knowledge.
         var isReplaced = false
         /// The demand of each proposal.
@@ -185,6 +186,7 @@ final class MemoryReplicator: Replicator {
     }
 
     var holdsLease: Bool { self.state.withLock { $0.holdsLease } }
+    var needsRounds: Bool { self.state.withLock { $0.needsRounds } }
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
         let answer = self.state.withLock { $0.confirmations?.append(completion) == nil ? !$0.isReplaced : nil }

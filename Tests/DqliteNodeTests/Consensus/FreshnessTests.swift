@@ -66,6 +66,24 @@ import Testing
         #expect(self.results.all == [true])
     }
 
+    /// The clock stands still, and the leader may answer the other request from its lease.
+    @Test func linearizableReadTrustsOnlyItsOwnKindOfRequest() throws {
+        try self.synchronize()
+        let before = self.results.all
+        self.ask(within: .zero)
+        #expect(!self.freshness.isFresh(within: .zero, leader: nil))
+        self.time.pass(600)
+        self.ask()
+        #expect(self.contexts.map(Freshness.isLinearizable) == [false, true, false])
+        self.freshness.received(LogIndex(7), for: try #require(self.contexts.last))
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all == before + [true])
+        self.ask(within: .zero)
+        self.freshness.received(LogIndex(7), for: try #require(self.contexts.last))
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all == before + [true, true, true])
+    }
+
     /// Makes the data fresh as of now, with the entries up to 7.
     private func synchronize() throws {
         self.freshness.confirm(within: .zero, leader: Self.leader) { _ in }

@@ -6,6 +6,7 @@ protocol LoneReplicator: Replicator {}
 
 extension LoneReplicator {
     var hasOtherCopies: Bool { false }
+    var needsRounds: Bool { false }
 
     func removed(_ database: String) {}
     func endTerm(_ term: Term) {}

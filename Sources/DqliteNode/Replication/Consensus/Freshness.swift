@@ -8,6 +8,9 @@ import Synchronization
 /// A follower requests a read index from the leader. Once it has applied all entries up to that index, its data
 /// includes every write that was committed before the request. The time of the last heartbeat proves nothing, because
 /// the heartbeat may have been delayed.
+///
+/// A bound of zero asks for a linearizable read, which must rest on no clock: neither on this node's, nor on the
+/// leader's lease (rule 28). Each such read has its own request.
 package final class Freshness: Sendable {
     package typealias Done = @Sendable (Result<Void, EngineError>) -> Void
 
@@ -19,6 +22,8 @@ package final class Freshness: Sendable {
         var waiting: [Done]
         /// The read index, or `nil` until the leader has responded.
         var index: LogIndex?
+
+        var isLinearizable: Bool { Freshness.isLinearizable(self.context) }
     }
 
     /// A read that must see an entry.
@@ -55,6 +60,12 @@ package final class Freshness: Sendable {
     /// The longest time between two requests while there are reads. They make the leader announce each commit.
     private static let refreshInterval = Duration.milliseconds(500)
 
+    /// The lowest context of a request for a linearizable read. Other contexts count up from a number below it.
+    private static let firstLinearizableContext: UInt64 = 1 << 63
+
+    /// Returns `true` if a request with this context is for a linearizable read.
+    static func isLinearizable(_ context: UInt64) -> Bool { context >= Self.firstLinearizableContext }
+
     private let transport: any RaftTransport
     private let clock: @Sendable () -> MonotonicInstant
     private let state: Mutex<State>
@@ -79,12 +90,17 @@ package final class Freshness: Sendable {
     ///   - leader: The node to ask, or `nil` if no leader is known.
     ///   - done: Called on any thread, with an error if the check fails.
     package func confirm(within bound: Duration, leader: NodeID?, done: @escaping Done) {
+        self.confirm(within: bound, isLinearizable: bound == .zero, leader: leader, done: done)
+    }
+
+    private func confirm(within bound: Duration, isLinearizable: Bool, leader: NodeID?, done: @escaping Done) {
         let now = self.clock()
+        func isRecent(_ instant: MonotonicInstant) -> Bool { !isLinearizable && now - instant <= bound }
         let step = self.state.withLock { state -> Step in
-            if let since = state.freshSince, now - since <= bound { return .finish(.success(())) }
+            if let since = state.freshSince, isRecent(since) { return .finish(.success(())) }
             // Share a pending request if it started recently enough.
             let shared = state.requests.firstIndex { request in
-                request.index == nil && now - request.started < Self.responseTimeout && now - request.started <= bound
+                request.index == nil && now - request.started < Self.responseTimeout && isRecent(request.started)
             }
             if let shared {
                 state.requests[shared].waiting.append(done)
@@ -95,9 +111,10 @@ package final class Freshness: Sendable {
                 return .finish(.failure(.tooManyReads(Self.maximumRequests)))
             }
             state.lastContext += 1
-            state.requests.append(Request(context: state.lastContext, started: now, sent: now, waiting: [done]))
+            let context: UInt64 = state.lastContext | (isLinearizable ? Self.firstLinearizableContext : 0)
+            state.requests.append(Request(context: context, started: now, sent: now, waiting: [done]))
             self.lastRequest.store(now.nanoseconds, ordering: .relaxed)
-            return .ask(leader, context: state.lastContext)
+            return .ask(leader, context: context)
         }
         switch step {
         case .finish(let result): done(result)
@@ -110,7 +127,7 @@ package final class Freshness: Sendable {
     /// frequent reads never wait.
     package func isFresh(within bound: Duration, leader: @autoclosure () -> NodeID?) -> Bool {
         let (now, since) = (self.clock().nanoseconds, self.published.load(ordering: .acquiring))
-        guard since != .min else { return false }
+        guard since != .min, bound > .zero else { return false }
         let age = Duration.nanoseconds(now - since)
         guard age <= bound else { return false }
         if age > Self.refreshInterval || age + age > bound {
@@ -125,7 +142,7 @@ package final class Freshness: Sendable {
         guard last == .min || .nanoseconds(now - last) >= interval,
             self.lastRequest.compareExchange(expected: last, desired: now, ordering: .relaxed).exchanged
         else { return }
-        self.confirm(within: .zero, leader: leader()) { _ in }
+        self.confirm(within: .zero, isLinearizable: false, leader: leader()) { _ in }
     }
 
     /// Waits until an entry is applied, and the data is at most `bound` old. Call ``applied(through:)`` afterwards.
@@ -169,9 +186,11 @@ package final class Freshness: Sendable {
         let now = self.clock()
         let (ready, lost) = self.state.withLock { state -> ([Done], [Done]) in
             guard !state.requests.isEmpty || !state.reads.isEmpty else { return ([], []) }
+            var newestContext: UInt64 = 0
             for request in state.requests {
                 guard let needed = request.index, needed <= index else { continue }
                 state.freshSince = max(state.freshSince ?? request.started, request.started)
+                newestContext = max(newestContext, request.context)
             }
             if let since = state.freshSince { self.published.store(since.nanoseconds, ordering: .releasing) }
             var ready: [Done] = []
@@ -187,8 +206,10 @@ package final class Freshness: Sendable {
                 return true
             }
             state.requests.removeAll { request in
-                // The read index of a request also confirms all requests that started earlier.
-                if let since = state.freshSince, request.started <= since {
+                // The read index of a request also confirms all requests that started earlier. But only a linearizable
+                // one confirms another of its kind.
+                let hasStartedEarlier: Bool = state.freshSince.map { request.started <= $0 } ?? false
+                if request.isLinearizable ? request.context <= newestContext : hasStartedEarlier {
                     ready += request.waiting
                 } else if now - request.started > .seconds(5) {
                     lost += request.waiting

@@ -9,6 +9,7 @@ package final class PublishedLease: Sendable {
     private let leadingTerm = Atomic<UInt64>(0)
     /// The end of the lease, in nanoseconds of the monotonic clock.
     private let end = Atomic<Int64>(.min)
+    private let isTooWeak = Atomic<Bool>(true)
 
     package init() {}
 
@@ -23,7 +24,11 @@ package final class PublishedLease: Sendable {
         self.term != nil && now.nanoseconds < self.end.load(ordering: .acquiring)
     }
 
+    /// Whether a linearizable read needs a round of heartbeats even while the lease is valid.
+    package var needsRounds: Bool { self.isTooWeak.load(ordering: .acquiring) }
+
     package func publish(_ core: borrowing RaftCore) {
+        self.isTooWeak.store(core.raft.needsRounds, ordering: .releasing)
         self.leadingTerm.store(core.leadingTerm?.rawValue ?? 0, ordering: .releasing)
         self.end.store(core.raft.leaseEnd?.nanoseconds ?? .min, ordering: .releasing)
     }

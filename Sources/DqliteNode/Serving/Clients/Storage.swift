@@ -1,5 +1,6 @@
 package import DqliteEngine
 package import DqliteProtocol
+package import DqliteRaft
 import NIOCore
 
 /// The part of the engine that client connections use. Tests replace it.
@@ -31,6 +32,8 @@ package protocol StorageSession: AnyObject, Sendable {
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
         write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool
+    var termToConfirm: Term? { get }
+    func confirmRead(in term: Term, completion: @escaping @Sendable (EngineError?) -> Void)
     /// Whether the session accepts no more requests, because its engine was closed.
     var isOver: Bool { get }
     /// See ``EngineSession/damage``.
@@ -52,6 +55,10 @@ extension StorageSession {
     package var isEnded: Bool { false }
     package func identify(as _: SessionClient) {}
 
+    /// A storage without a cluster needs no rounds of heartbeats.
+    package var termToConfirm: Term? { nil }
+    package func confirmRead(in _: Term, completion: @escaping @Sendable (EngineError?) -> Void) { completion(nil) }
+
     /// A storage that never closes idle sessions needs no claims.
     package func claim() -> Bool { true }
     package func endClaim() {}
@@ -70,7 +77,7 @@ extension StorageSession {
         guard kind == .query || kind == .querySQL else { return false }
         response.clear(minimumCapacity: 512)
         response.writeRepeatingByte(0, count: framing.headroom)
-        let sizeLimit = framing.largestBody(in: min(Int(clamping: window), 64 << 10))
+        let sizeLimit = framing.largestBody(in: min(Int(clamping: window), ClientSession.largestShortResult))
         let revision = if case .dqlite(let revision) = framing { revision } else { 0 as UInt8 }
         let isComplete = request.withUnsafeReadableBytes { bytes in
             self.run(kind, revision: revision, request: bytes, sizeLimit: sizeLimit, isCurrent: isCurrent) {

@@ -11,13 +11,16 @@ package final class ClientSession: Sendable {
     /// The check that the node's data is recent enough for a request.
     private struct Check {
         var number: UInt64 = 0
-        /// The sink of the request, until the engine has the request or it has failed.
+        /// The sink of the request, until the engine has the request or it has ended.
         var sink: (any ResponseSink)?
         /// Whether the thread that began the check can still run the request itself.
         var isAsking = false
         var isConfirmed = false
         var isInterrupted = false
     }
+
+    /// The size of the largest result that the calling thread may compute, in bytes.
+    static let largestShortResult: Int = 64 << 10
 
     package let database: String
     private let storage: any StorageSession
@@ -75,17 +78,49 @@ package final class ClientSession: Sendable {
         let isPlain =
             !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
             && !context.holdsSnapshot && !context.isBatch
-        if isPlain, immediately(self.storage) { return true }
+        if isPlain, !context.isCurrent, let term = self.storage.termToConfirm {
+            if self.readAndConfirm(kind, revision: revision, body: body, in: term, sink: sink) { return false }
+        } else if isPlain, immediately(self.storage) {
+            return true
+        }
         // The engine checks that this node is still the leader after it has opened a read's snapshot (rule 28).
         self.storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
         return false
+    }
+
+    /// Runs a short read on the calling thread, and ends its result after a round of heartbeats (rule 28).
+    ///
+    /// - Returns: `false` if the request has to run in another way.
+    private func readAndConfirm(
+        _ kind: RequestKind, revision: UInt8, body: ByteBuffer, in term: Term, sink: any ResponseSink
+    ) -> Bool {
+        guard kind == .query || kind == .querySQL else { return false }
+        let limit: Int = min(sink.partLimit, Self.largestShortResult)
+        let hasRun: Bool = body.withUnsafeReadableBytes { bytes in
+            self.storage.run(kind, revision: revision, request: bytes, sizeLimit: limit, isCurrent: true) {
+                sink.write(atLeast: $0, $1)
+            }
+        }
+        guard hasRun else {
+            sink.discardPart()
+            return false
+        }
+        let number: UInt64 = self.check.withLock { check in
+            check = Check(number: check.number + 1, sink: sink)
+            return check.number
+        }
+        self.storage.confirmRead(in: term) { error in
+            guard self.check.withLock({ $0.number == number && $0.sink.take() != nil }) else { return }
+            if let error { sink.failure(error) } else { _ = sink.endPart(more: false) }
+        }
+        return true
     }
 
     /// Runs a short read on the calling thread, independently of the session's requests. Returns `nil` if it has to run
     /// as a request, for example because the node does not know that its data is recent enough.
     ///
     /// - Parameters:
-    ///   - staleness: How old the data may be, or `nil` if the node must hold the leader's lease.
+    ///   - staleness: How old the data may be, or `nil` if the leader's lease must prove the read.
     ///   - minimumIndex: An entry that the read must see.
     package func read<Read: ImmediateRead>(_ read: Read, staleness: Duration?, minimumIndex: UInt64) -> AnyObject?
     where Read.Rows == AnyObject {
