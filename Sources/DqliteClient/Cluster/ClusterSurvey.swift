@@ -1,3 +1,4 @@
+import DqliteMembership
 import DqliteProtocol
 
 /// The responses of nodes to a request for their reports, and the status that follows from them.
@@ -23,8 +24,6 @@ struct ClusterSurvey: Sendable {
     private static let tolerableLag: UInt64 = 1000
     /// The silence after which a member that responds to the caller counts as cut off from the leader.
     private static let tolerableSilence = Duration.seconds(3)
-    /// The time after which a member that lacks committed entries and stores none is not healthy.
-    private static let tolerableStall = Duration.seconds(5)
 
     var answers: [Answer] = []
     /// Why the other addresses have given no answer.
@@ -226,7 +225,7 @@ struct ClusterSurvey: Sendable {
         if view.damaged { return (.failing, "its data is damaged or lost") }
         if own?.members.isEmpty == true { return (best.serving ? .lagging : .failing, "it has no data") }
         if view.needsSnapshot { return (.lagging, "it needs a snapshot") }
-        if .milliseconds(view.stallMilliseconds) >= Self.tolerableStall {
+        if Stall.isFault(after: .milliseconds(view.stallMilliseconds)) {
             let time = "\(view.stallMilliseconds / 1000) s"
             return (.lagging, "it has stored no committed entry for \(time); check its disk and the network to it")
         }

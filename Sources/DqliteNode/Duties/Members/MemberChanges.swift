@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
 import Logging
@@ -28,27 +29,31 @@ struct MemberChanges: Sendable {
         }
     }
 
-    /// Throws an error if a change removes a vote, and too few of the remaining voters respond. The cluster could
-    /// neither commit nor undo such a change.
+    /// Throws an error if a change removes a vote, and too few of the remaining voters respond and store entries. The
+    /// cluster could neither commit nor undo such a change.
     private func checkKeepsMajority(_ change: ConfigurationChange) async throws(EngineError) {
         let configuration = self.member.driver.view.configuration
         // Raft rejects invalid changes.
         guard let changed = try? configuration.applying(change), changed.voters.count < configuration.voters.count
         else { return }
         let (start, consensus) = (MonotonicInstant.now, self.consensus)
+        var first: Voters?
         while self.member.driver.view.role == .leader {
-            // Only a heartbeat that was sent after the request shows that a member has not just failed.
-            let peers = (try? await blocking { self.member.driver.inspect { $0.raft.peers } }) ?? []
-            let responding = peers.filter { $0.acknowledged.map { $0 >= start } ?? false }.map(\.id) + [self.member.id]
-            let missing = changed.servers.filter { $0.role == .voter && !responding.contains($0.id) }
+            guard let voters = try? await blocking({ self.member.driver.inspect { Voters($0.raft) } }) else {
+                throw .isStopping
+            }
+            let earlier: Voters = first ?? voters
+            first = earlier
+            let missing = changed.servers.filter { $0.role == .voter && !voters.works($0.id, since: earlier, start) }
             if Quorum.isMajority(changed.voters.count - missing.count, of: changed.voters.count) { return }
             guard MonotonicInstant.now - start < consensus.electionTimeout * 2 else {
                 let names = missing.map { "node \($0.id) at \($0.address)" }.joined(separator: ", ")
+                let fault: String =
+                    missing.count == 1 ? "does not respond or stores no entries" : "do not respond or store no entries"
                 throw .rejected(
                     FailureCode.error,
                     "the change would cost the majority, because \(missing.count) of the \(changed.voters.count) "
-                        + "remaining voters \(missing.count == 1 ? "does" : "do") not respond: \(names); "
-                        + "start or remove such nodes first")
+                        + "remaining voters \(fault): \(names); start, repair, or remove such nodes first")
             }
             guard (try? await Task.sleep(for: consensus.heartbeatInterval / 4)) != nil else { throw .isStopping }
         }
@@ -129,5 +134,32 @@ struct MemberChanges: Sendable {
         else { return }
         // A change that fails is proposed again later.
         self.member.driver.change(.member(.replace(NodeID(absent.id), with: NodeID(successor)))) { _ in }
+    }
+}
+
+/// The state of the voters at one moment, as far as the leader knows it.
+private struct Voters: Sendable {
+    private let leader: NodeID
+    private let committed: LogIndex
+    private let durable: LogIndex
+    private let peers: [PeerStatus]
+
+    init(_ raft: Raft) {
+        self.leader = raft.id
+        self.committed = raft.commitIndex
+        self.durable = raft.durableIndex
+        self.peers = raft.peers
+    }
+
+    /// Returns `true` if a voter has responded since a request, and has not stalled for all that time.
+    func works(_ id: NodeID, since earlier: Voters, _ request: MonotonicInstant) -> Bool {
+        // Only a heartbeat that was sent after the request shows that a member has not just failed.
+        let answered: MonotonicInstant? = id == self.leader ? request : self.peers.first { $0.id == id }?.acknowledged
+        guard let answered, answered >= request, let stored = self.stored(by: id) else { return false }
+        return !Stall.continues(stored: stored, earlier: earlier.stored(by: id), committed: earlier.committed)
+    }
+
+    private func stored(by id: NodeID) -> LogIndex? {
+        id == self.leader ? self.durable : self.peers.first { $0.id == id }?.stored
     }
 }

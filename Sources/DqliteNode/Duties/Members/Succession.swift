@@ -1,3 +1,4 @@
+import DqliteMembership
 import DqliteProtocol
 
 /// Chooses the standby that replaces an absent voter.
@@ -11,6 +12,7 @@ struct Succession {
         self.candidates = leader.members.filter { member in
             member.role == .standby && member.automatic && !member.awaitsVote && member.follows
                 && !member.damaged && !member.needsSnapshot && member.silence < consensus.electionTimeout * 2
+                && !Stall.isFault(after: member.stall)
         }.map(\.id)
     }
 

@@ -1,9 +1,11 @@
 import DqliteEngine
 import DqliteFiles
 import DqliteLog
+import DqliteMembership
 import DqliteProtocol
 import DqliteRaft
 import NIOCore
+import Synchronization
 
 /// The one status of a node, from which its metrics, its warnings, and `dqlite status` come.
 struct Reporter: Sendable {
@@ -90,6 +92,10 @@ struct Reporter: Sendable {
         }
         if own.role == .spare { return "this node is a spare, which has no data" }
         if self.member.state.current.damage != nil { return "this node has damaged files" }
+        // Such a node applies entries from its memory, so it is current. But a rollout must not stop another one now.
+        if Stall.isFault(after: self.member.driver.ownStall.withLock { $0 }) {
+            return "this node stores no committed entries; check its disk"
+        }
         guard
             (try? await self.member.driver.waitUntilCurrent(within: .seconds(1), atMost: .seconds(1), retries: false))
                 != nil
