@@ -25,6 +25,8 @@ type cluster struct {
 	addresses       []string
 	// The time that a link in front of each node adds to a request.
 	roundTrip time.Duration
+	// Further settings for all nodes.
+	variables []string
 	// The file with the standard error of all nodes.
 	log *os.File
 }
@@ -84,6 +86,7 @@ func (c *cluster) startNode(ctx context.Context, id, folder string) (string, err
 	}
 	node := exec.CommandContext(ctx, c.program, arguments...)
 	node.Stderr = c.log
+	node.Env = append(os.Environ(), c.variables...)
 	output, err := node.StdoutPipe()
 	if err != nil {
 		return "", err

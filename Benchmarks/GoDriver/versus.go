@@ -42,11 +42,19 @@ func isSelected(names ...string) bool {
 	return false
 }
 
-func compareWithPostgres(ctx context.Context, copy, folder string) error {
+// checkSelection returns an error if --only names another workload than these.
+func checkSelection(names []string) error {
 	for _, name := range strings.FieldsFunc(*only, func(letter rune) bool { return letter == ',' }) {
-		if !strings.Contains(","+strings.Join(versusNames, ",")+",", ","+name+",") {
-			return fmt.Errorf("invalid workload %q; choose from %s", name, strings.Join(versusNames, ", "))
+		if !isListed(name, strings.Join(names, ",")) {
+			return fmt.Errorf("invalid workload %q; choose from %s", name, strings.Join(names, ", "))
 		}
+	}
+	return nil
+}
+
+func compareWithPostgres(ctx context.Context, copy, folder string) error {
+	if err := checkSelection(versusNames); err != nil {
+		return err
 	}
 	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
 	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
