@@ -87,6 +87,8 @@ import Testing
             for _ in 0..<2 { try self.read(in: cluster) }
             cluster.run(ticks: 1)
         }
+        // A promise begins when its node next learns the time.
+        self.pass(.zero, in: cluster)
         let heartbeat = cluster[2].clock
         let lease = try #require(cluster[1].raft.leaseEnd)
         self.pass(.milliseconds(45), in: cluster)

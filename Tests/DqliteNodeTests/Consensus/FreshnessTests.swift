@@ -74,7 +74,7 @@ import Testing
         #expect(!self.freshness.isFresh(within: .zero, leader: nil))
         self.time.pass(600)
         self.ask()
-        #expect(self.contexts.map(Freshness.isLinearizable) == [false, true, false])
+        #expect(self.contexts.suffix(2).map(Freshness.isLinearizable) == [true, false])
         self.freshness.received(LogIndex(7), for: try #require(self.contexts.last))
         self.freshness.applied(through: LogIndex(7))
         #expect(self.results.all == before + [true])

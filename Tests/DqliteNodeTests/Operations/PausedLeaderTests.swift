@@ -7,7 +7,7 @@ import TestTraits
 import Testing
 
 /// A leader whose clock stands still is replaced without noticing it, so its lease never ends (rule 28).
-@Suite(.exclusive, .enabled(if: isTimeSimulated, "needs the simulated system"), .timeLimit(.minutes(5)))
+@Suite(.exclusive, .enabled(if: isTimeSimulated, "needs the simulated system"), .timeLimit(.minutes(1)))
 struct PausedLeaderTests {
     private struct Seen: Error { var url: String }
 
@@ -81,6 +81,11 @@ struct PausedLeaderTests {
 
             cluster.stopClock(of: leader)
             cluster.setIsolated(leader, true)
+            try await cluster.wait {
+                var metrics = ""
+                for machine in followers { metrics += try await cluster.http(machine, "GET /metrics HTTP/1.0") }
+                return metrics.contains("\ndqlite_node_is_leader 1\n")
+            }
             let others = followers.map(cluster.address).joined(separator: ",")
             try await cluster.run("dqlite sql --members \(others) bookmarks 'DELETE FROM bookmark WHERE id = 2'")
 

@@ -24,6 +24,8 @@ extension PrintedCluster {
                 use(Self.number(machine), cluster.directory(machine))
                 try cluster.startMembers([machine], options: options)
             }
+            // A node that has not finished joining stops on a full disk.
+            try await cluster.wait { (1...3).allSatisfy { cluster.output($0).contains("READY") } }
             try await cluster.fill()
             let address = try await cluster.status().members.first(where: \.leader)?.address
             let found = (1...3).first { cluster.address($0) == address }

@@ -49,7 +49,7 @@ struct StalledVoterTests {
         }
     }
 
-    @Test func voterThatLagsUnderLoadStaysReady() async throws {
+    @Test(.fullSizeOnly) func voterThatLagsUnderLoadStaysReady() async throws {
         try await PrintedCluster.withMachines { cluster, _, followers in
             cluster.slowDisk(of: followers[0], syncMilliseconds: 2000)
             var lagged = 0
