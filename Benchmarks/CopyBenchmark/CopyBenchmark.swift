@@ -58,6 +58,7 @@ struct CopyBenchmark {
             case "batch": { try await Payment().runBatch(in: database) }
             case "optimistic": { try await Payment().runOptimistically(in: database) }
             case "select", "select-on-loop": { try await self.select(on: remote) }
+            case "embedded-select": { try await self.select(on: database) }
             default: throw Failure(line: line)
             }
         let executor = words[0] == "select-on-loop" ? remote.taskExecutor : nil
@@ -69,7 +70,7 @@ struct CopyBenchmark {
         try FileHandle.standardOutput.write(contentsOf: Data("\(count / time.inSeconds) \(used / count * 1e6)\n".utf8))
     }
 
-    private static func select(on client: DqliteClient) async throws {
+    private static func select(on client: some DqliteQueryable) async throws {
         let id = Int.random(in: 1...100_000)
         let rows = try await client.query("SELECT id, name, price FROM item WHERE id = \(id)")
         for try await row in rows where try row.decode((Int, String, Double).self).0 != id {

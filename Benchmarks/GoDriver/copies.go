@@ -23,8 +23,6 @@ type copies struct {
 	store     client.NodeStore
 	commands  [3]io.Writer
 	responses [3]*bufio.Reader
-	// Further settings for all nodes.
-	variables []string
 }
 
 // The instance that runs a workload alone.
@@ -111,13 +109,26 @@ func (c *copies) inSwift(work, database string, tasks int, length time.Duration)
 }
 
 // onAll lets all instances run a workload at once, each with five tasks. It returns the sum of their results.
-func (c *copies) onAll(work string, database func(index int) string, length time.Duration) (sum float64, err error) {
+func (c *copies) onAll(work string, database func(index int) string, length time.Duration) (float64, error) {
+	return c.onEach(work, database, [3]int{5, 5, 5}, length)
+}
+
+// onEach does the same with a number of tasks for each instance.
+func (c *copies) onEach(
+	work string, database func(index int) string, tasks [3]int, length time.Duration,
+) (sum float64, err error) {
 	for index, commands := range c.commands {
-		if _, err := fmt.Fprintln(commands, work, database(index), 5, length.Seconds()); err != nil {
+		if tasks[index] == 0 {
+			continue
+		}
+		if _, err := fmt.Fprintln(commands, work, database(index), tasks[index], length.Seconds()); err != nil {
 			return 0, err
 		}
 	}
-	for _, responses := range c.responses {
+	for index, responses := range c.responses {
+		if tasks[index] == 0 {
+			continue
+		}
 		var result, cpu float64
 		if _, err := fmt.Fscanln(responses, &result, &cpu); err != nil {
 			return 0, err

@@ -1,11 +1,13 @@
 // Compares three nodes of this project with three of C dqlite, through go-dqlite's driver for database/sql. The two
 // clusters use their default settings and take turns. `scripts/benchmark go` builds and runs this program.
 //
-// With --postgres, it compares our nodes with PostgreSQL instead, as `scripts/benchmark postgres` does.
+// With --postgres, it compares our nodes with PostgreSQL instead, as `scripts/benchmark postgres` does. With --leases,
+// it compares them with nodes that have `--leases yes`, as `scripts/benchmark leases` does.
 //
 // Usage: go-benchmark DQLITE C_DQLITE_NODE [OPTION...]
 //
 //	go-benchmark DQLITE COPY_BENCHMARK --postgres [OPTION...]
+//	go-benchmark DQLITE COPY_BENCHMARK --leases [OPTION...]
 package main
 
 import (
@@ -32,6 +34,7 @@ var (
 	cProgram     = flag.String("orders", "", "the program of Benchmarks/CClient/orders.c, for --postgres")
 	python       = flag.String("python", "", "an interpreter for Benchmarks/Python/remote.py, for --postgres")
 	usesPostgres = flag.Bool("postgres", false, "compare with PostgreSQL in: "+strings.Join(versusNames, ", "))
+	usesLeases   = flag.Bool("leases", false, "compare with --leases yes in: "+strings.Join(leaseNames, ", "))
 )
 
 func main() {
@@ -65,6 +68,9 @@ func run() error {
 	defer cancel()
 	if *usesPostgres {
 		return compareWithPostgres(ctx, os.Args[2], folder)
+	}
+	if *usesLeases {
+		return compareWithLeases(ctx, os.Args[1], os.Args[2], folder)
 	}
 	if *tenantCount > 0 {
 		return measureTenants(ctx, os.Args[1], os.Args[2], folder)

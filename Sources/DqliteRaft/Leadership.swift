@@ -45,6 +45,8 @@ struct Leadership: Sendable {
 
     mutating func beginRound(now: MonotonicInstant, settings: RaftSettings) {
         self.round += 1
+        // Reads can cause thousands of rounds per second. An earlier start only shortens the lease.
+        if let last = self.roundStarts.last, now - last.instant < .milliseconds(1) { return }
         // Rounds that started more than a lease duration ago cannot extend the lease.
         let expired = self.roundStarts.prefix { now - $0.instant > settings.leaseDuration }.count
         self.roundStarts.removeFirst(max(expired, self.roundStarts.count - 1024))
@@ -53,7 +55,7 @@ struct Leadership: Sendable {
 
     func start(of round: UInt64) -> MonotonicInstant? {
         guard let first = self.roundStarts.first, round >= first.round, round <= self.round else { return nil }
-        return self.roundStarts[Int(round - first.round)].instant
+        return self.roundStarts.last { $0.round <= round }?.instant
     }
 
     mutating func proposed(_ entry: Entry, demand: Int) {
@@ -102,8 +104,13 @@ struct WaitingReads: Sendable {
     private(set) var round: UInt64 = 0
     /// The reads that wait for the next round to start.
     private(set) var waiting: [UInt64] = []
+    /// The other voters of the majority that has confirmed the last reads since the last tick, if there were any.
+    var quickest: [NodeID] = []
 
     var count: Int { self.inFlight.count + self.waiting.count }
+
+    /// Returns `true` if a peer gets a message for the newest round. A round needs only the answers of a majority.
+    func asks(_ peer: NodeID) -> Bool { self.quickest.isEmpty || self.quickest.contains(peer) }
 
     mutating func add(_ context: UInt64) { self.waiting.append(context) }
 

@@ -60,6 +60,7 @@ extension Raft {
     /// Starts a heartbeat round. Messages with entries also belong to the current round, so their responses confirm it.
     mutating func beginRound() {
         let (now, settings) = (self.now, self.settings)
+        self.lastHeartbeat = now
         self.leadership?.ticksToHeartbeat = settings.heartbeatTicks
         self.leadership?.beginRound(now: now, settings: settings)
         self.startWaitingReads()

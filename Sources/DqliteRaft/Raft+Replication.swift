@@ -6,14 +6,16 @@ extension Raft {
         // Move the value out of `self` while it changes, so that its arrays are not copied.
         self.leadership = nil
         for position in leadership.peers.indices {
+            let isAsked: Bool = leadership.reads.asks(leadership.peers[position].id)
             self.sendAppends(
-                to: &leadership.peers[position], round: leadership.round, announcesCommit: leadership.announcesCommit)
+                to: &leadership.peers[position], round: leadership.round, isAsked: isAsked,
+                announcesCommit: leadership.announcesCommit)
         }
         leadership.announcesCommit = false
         self.leadership = leadership
     }
 
-    private mutating func sendAppends(to peer: inout Progress, round: UInt64, announcesCommit: Bool) {
+    private mutating func sendAppends(to peer: inout Progress, round: UInt64, isAsked: Bool, announcesCommit: Bool) {
         if peer.lostInRound != nil { return }
         if peer.state == .replicate {
             while peer.next <= self.log.lastIndex, !peer.inflights.isFull(self.settings) {
@@ -31,7 +33,7 @@ extension Raft {
         // in a separate message. Unless the peer has readers, wait for the next tick.
         let isDue = announcesCommit || peer.hasReadersUntil.map { self.now < $0 } == true
         let hasNewCommit = isDue && peer.state == .replicate && peer.commitSent < self.commitIndex
-        if peer.roundSent < round || hasNewCommit { self.sendHeartbeat(to: &peer, round: round) }
+        if (isAsked && peer.roundSent < round) || hasNewCommit { self.sendHeartbeat(to: &peer, round: round) }
     }
 
     /// Returns `true` if the next entries for a peer are no longer in memory.

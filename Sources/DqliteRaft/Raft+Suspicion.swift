@@ -63,13 +63,11 @@ extension Raft {
     /// Returns the promise that this leader needs from a peer, or zero for the peer's election timeout.
     func promise(neededFrom peer: Progress) -> Duration {
         guard self.settings.shortensPromises else { return .zero }
-        guard self.settings.leases else { return .microseconds(1) }
         guard let gap = peer.leaseGap else { return .zero }
         let heartbeat = self.settings.tickInterval * self.settings.heartbeatTicks
         // A lease lasts for 90% of the promise. Messages contain whole microseconds.
-        let promise: Duration = max(gap, heartbeat) * 10 / 9
-        let margin: Duration = heartbeat / 4
-        let microseconds: Double = (promise + margin) / Duration.microseconds(1)
-        return .microseconds(Int(microseconds))
+        // A round for reads asks only for the time until the next heartbeat, so that it does not delay a failover.
+        let rest: Duration = heartbeat - (self.now - (self.lastHeartbeat ?? self.now))
+        return .microseconds(max(gap, rest).wholeMicroseconds * 10 / 9 + heartbeat.wholeMicroseconds / 4)
     }
 }

@@ -91,6 +91,8 @@ package struct Raft: Sendable {
     /// The terms that lead to that snapshot.
     var offeredTerms = TermTable()
     var leadership: Leadership?
+    /// When this node last began a round that was not only for reads.
+    var lastHeartbeat: MonotonicInstant?
     var storageHasFailed = false
     /// The latest known state of each member's directory.
     var sightings: [Sighting] = []

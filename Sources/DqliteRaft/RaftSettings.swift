@@ -6,8 +6,7 @@ package struct RaftSettings: Hashable, Sendable {
     package var electionTicks = 6 { didSet { self.computeLeaseDuration() } }
     /// The number of ticks between two heartbeats.
     package var heartbeatTicks = 1
-    /// Whether a leader may serve reads while it holds a lease. Disable leases if the cluster has C nodes, which do not
-    /// support heartbeat rounds, or if the speed of the nodes' clocks can differ by more than 10%.
+    /// Whether the lease alone confirms a linearizable read; see ``Raft/needsRounds``.
     package var leases = true
     /// Whether a leader asks only for the promises that its lease needs, so that its followers can replace it sooner.
     package var shortensPromises = false

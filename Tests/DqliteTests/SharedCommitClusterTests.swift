@@ -16,6 +16,8 @@ struct SharedCommitClusterTests {
     @Test(arguments: Ending.allCases) func lostRowReachesNoCaller(_ ending: Ending) async throws {
         try await DqliteTestCluster.withDatabases(migrations: Self.migrations) { configuration in
             (configuration.callTimeout, configuration.node.consensus.electionTimeout) = (.seconds(60), .seconds(2))
+            // Otherwise, a run that comes before the insert would wait for a round until the leader steps down.
+            configuration.node.consensus.leases = true
         } _: { cluster in
             let leader = try await cluster.leader()
             let database = try cluster.database(leader)

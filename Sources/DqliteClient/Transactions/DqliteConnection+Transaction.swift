@@ -85,6 +85,12 @@ extension DqliteConnection {
         if case .failure(let error) = end {
             let failure = await self.abandon(state, file, line)
             try Self.requireConfirmation(of: state, by: failure)
+            // Reads under the write lock rest on the lease, until the leader has confirmed ROLLBACK (rule 28).
+            if options.context.kind == .write, cause == nil, let failure,
+                failure.server == nil || failure.code == .notLeader || failure.code == .leadershipLost
+            {
+                throw failure.with(outcome: state.isInDoubt ? .unknown : .notCommitted).within(state)
+            }
             // If the transaction ended unnoticed, later statements may have been committed separately. The protobuf
             // encoding prevents this.
             let endedUnnoticed =

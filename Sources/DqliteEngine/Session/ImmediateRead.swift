@@ -24,7 +24,7 @@ extension EngineSession {
     /// almost no memory.
     ///
     /// It is possible if an idle read connection has already compiled the SQL, the statement only reads, its pages are
-    /// in memory, and this node holds the lease. In all other cases, and after every error, run the query with
+    /// in memory, and the lease proves it. In all other cases, and after every error, run the query with
     /// ``run(_:revision:request:timeout:requiresTransaction:isCurrent:sink:)``. The query is independent of the
     /// session's other requests, so several threads can call this at the same time.
     ///
@@ -113,7 +113,7 @@ extension Database {
     fileprivate func readImmediately<Result>(
         isCurrent: Bool, noting lastRead: LastRead, _ find: (Reader) -> Statement?, run: (Reader, Statement) -> Result?
     ) -> Result? {
-        guard let reader = self.takeReader() else { return nil }
+        guard isCurrent || !self.needsRounds, let reader = self.takeReader() else { return nil }
         defer { self.returnReader(reader) }
         let connection = reader.connection
         guard reader.connection.definitions?.isOutdated != true, let statement = find(reader), statement.traits.isEmpty,
@@ -128,7 +128,7 @@ extension Database {
         statement.reset()
         let scannedRows = statement.takeScannedRows()
         // The snapshot was opened before this point (rule 28).
-        guard let result, isCurrent || self.holdsLease(in: term) else {
+        guard let result, isCurrent || self.leaseIsProof(in: term) else {
             if connection.progress.wasCutShort { statement.isLong = true }
             _ = connection.takeWait()
             return nil

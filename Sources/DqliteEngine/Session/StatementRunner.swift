@@ -62,6 +62,8 @@ final class StatementRunner: @unchecked Sendable {
     var stateLoss: OverlayLoss?
     /// The newest transaction that an early response may have shown, until another response has waited for it.
     var shownEarly: OverlayTransaction?
+    /// Whether a round of heartbeats has confirmed the snapshot of the open transaction.
+    var isSnapshotConfirmed = false
     /// Whether the client has results from a private copy that this leader has not reproduced yet (rule 86).
     var awaitsReplay = false
     var execution: Execution?

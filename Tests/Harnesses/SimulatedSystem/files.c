@@ -234,7 +234,12 @@ EXPORT int posix_fallocate(int number, off_t offset, off_t count) {
 
 EXPORT int fsync(int number) {
     // No power fails under a single host, so its syncs only take time.
-    if (is_simulated() && world->is_alone) return usleep(20 + (useconds_t)random_below(1000));
+    if (is_simulated() && world->is_alone) {
+        while (world->now < own_machine()->hangs_until) block(NULL, world->now + SECOND / 10);
+        uint64_t longest = 1000 + (uint64_t)(own_machine()->sync_time / MICROSECOND);
+        block(NULL, world->now + (20 + (instant)random_below(longest)) * MICROSECOND);
+        return 0;
+    }
     if (!is_disk_file(number)) return REAL(fsync)(number);
     struct machine *machine = own_machine();
     block(NULL, world->now + 20 * MICROSECOND + (instant)random_below((uint64_t)machine->sync_time));

@@ -185,9 +185,9 @@ public struct DqliteNodeConfiguration: Sendable {
         /// How long writes may wait while none is committed, plus 4 seconds for each MiB of the largest one. After
         /// that, the leader steps down, and the outcome of pending writes is unknown to their clients.
         public var commitTimeout = Duration.seconds(5)
-        /// Whether a leader serves reads from its own data while its lease lasts, instead of confirming its leadership
-        /// for each read. This requires that the speeds of the members' clocks differ by less than 10%.
-        public var leases = true
+        /// Whether a leader serves linearizable reads while its lease lasts, instead of confirming them with a round of
+        /// heartbeats. This requires clocks that never stop, and whose speeds differ by less than 10%.
+        public var leases = false
         /// How long all members must have supported a newer version before the cluster uses it. Until then, nodes can
         /// be rolled back. See `docs/upgrading.md`.
         public var upgradeDelay = Duration.seconds(24 * 3600)

@@ -149,8 +149,8 @@ extension Setting {
         Setting(
             "leases", .yesOrNo, \.node.consensus.leases, property: "consensus.leases",
             help: """
-                Whether a leader serves reads without contacting other nodes while its lease lasts. This requires \
-                clocks whose speeds differ by less than 10%.
+                Whether a leader serves linearizable reads without contacting other nodes while its lease lasts. This \
+                requires clocks that never stop, and whose speeds differ by less than 10%.
                 """),
         Setting(
             "upgrade-delay", .duration.from(.zero), \.node.consensus.upgradeDelay, property: "consensus.upgradeDelay",

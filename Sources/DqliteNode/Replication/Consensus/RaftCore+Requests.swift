@@ -36,8 +36,12 @@ extension RaftCore {
         }
     }
 
-    mutating func read(for node: NodeID, now: MonotonicInstant, _ completion: @escaping @Sendable (LogIndex?) -> Void) {
+    mutating func read(
+        for node: NodeID, isLinearizable: Bool, now: MonotonicInstant,
+        _ completion: @escaping @Sendable (LogIndex?) -> Void
+    ) {
         self.raft.noteReaders(of: node)
+        if isLinearizable, self.raft.needsRounds { return self.read(completion) }
         let index = self.raft.commitIndex
         // The readers wait until they have applied this index.
         guard self.raft.holdsLease(at: now, applied: index) else { return self.read(completion) }

@@ -75,8 +75,8 @@ package struct RaftCore: Sendable {
         case endTerm(Term)
         /// Requests a read index. The closure receives `nil` if this node is not the leader.
         case read(@Sendable (LogIndex?) -> Void)
-        /// The same for the readers of a member, which may be this node. The lease saves the round of heartbeats.
-        case readers(of: NodeID, @Sendable (LogIndex?) -> Void)
+        /// The same for the readers of a member, which may be this node. The lease may save the round of heartbeats.
+        case readers(of: NodeID, isLinearizable: Bool, @Sendable (LogIndex?) -> Void)
         case change(ClusterChange, Done)
         /// Creates a cluster, if the node has no entries.
         case form(Configuration)
@@ -263,7 +263,8 @@ package struct RaftCore: Sendable {
         case .diskIsFull: self.truncateBecauseFull()
         case .endTerm(let term): self.end(term)
         case .read(let completion): self.read(completion)
-        case .readers(let node, let completion): self.read(for: node, now: now, completion)
+        case .readers(let node, let isLinearizable, let completion):
+            self.read(for: node, isLinearizable: isLinearizable, now: now, completion)
         case .change(.member(let change), let done): self.begin(change, done)
         case .change(.transfer(let target, let grace), let done): self.beginTransfer(to: target, grace: grace, done)
         case .form(let configuration): self.raft.form(configuration)
@@ -297,7 +298,7 @@ package struct RaftCore: Sendable {
         guard !self.hasFailed, !self.storage.isStalled else { return false }
         return switch event {
         case .message(let message, let sender): self.raft.isPlain(message, from: sender)
-        case .persisted: self.raft.isUpToDateInMemory
+        case .persisted, .read: self.raft.isUpToDateInMemory
         default: false
         }
     }
@@ -489,7 +490,7 @@ package struct RaftCore: Sendable {
         for peer in peers where peer.isRecentlyActive { self.lastContact[peer.id] = now }
         self.firstAttempt = peers.reduce(into: [:]) { $0[$1.id] = self.firstAttempt[$1.id] ?? now }
         self.followerStalls.tick(
-            peers, committed: self.raft.commitIndex, interval: self.settings.raft.tickInterval, now: now)
+            self.raft, isFull: self.shortages.log.exists, interval: self.settings.raft.tickInterval, now: now)
         let getsParts = self.lastPart.map { now - $0 < self.settings.electionTimeout } ?? false
         self.raft.capacity.isReceiving = getsParts && self.raft.durableIndex == self.raft.lastIndex
         self.searchLeader(now: now)

@@ -47,12 +47,15 @@ package final class RaftDriver: Replicator {
     private let threads = ThreadOwner()
     private let published: Mutex<ClusterView>
     private let lease = PublishedLease()
+    private let rounds: SharedRounds
     /// See ``RaftStorage/durableLimit``.
     private let durableLimit = Atomic<UInt64>(RaftStorage.noLimit.rawValue)
     /// The time at which the driver's thread wakes up, in nanoseconds of the monotonic clock. While the thread is
     /// awake, this is `Int64.min`.
     private let wakeTime = Atomic<Int64>(.min)
     private let ticks = Atomic<UInt64>(0)
+    /// See ``FollowerStalls/own``. A probe reads it without the lock of the core, which heavy load can hold for long.
+    let ownStall = Mutex<Duration>(.zero)
     /// The number of ticks after which a log that could not allocate space tries again.
     private static let ticksPerAllocation: UInt64 = 4
     private let engines: any DriverEngine
@@ -80,6 +83,7 @@ package final class RaftDriver: Replicator {
         self.logger = logger
         self.clock = clock
         self.engines = engines
+        self.rounds = SharedRounds(limit: settings.raft.maximumWaitingReads)
         let inbox = DriverInbox()
         self.inbox = inbox
         var randomness = randomness
@@ -163,7 +167,9 @@ package final class RaftDriver: Replicator {
         case .raft(let message): self.append(.message(message, from: node))
         case .readIndex(.request(let context)):
             self.append(
-                .readers(of: node) { [transport] in transport.send(.result(context: context, index: $0), to: node) })
+                .readers(of: node, isLinearizable: Freshness.isLinearizable(context)) { [transport] in
+                    transport.send(.result(context: context, index: $0), to: node)
+                })
         case .readIndex(.result(let context, let index)):
             self.freshness.received(index, for: context)
             self.freshness.applied(through: self.applier.applied)
@@ -225,6 +231,8 @@ package final class RaftDriver: Replicator {
             self.write(&core, mayWait: true)
         }
         return self.core.withLock { core in
+            let stall: Duration = core.followerStalls.own
+            self.ownStall.withLock { $0 = stall }
             let deadline = Self.deadline(of: core)
             self.wakeTime.store(deadline.nanoseconds, ordering: .relaxed)
             return deadline
@@ -461,9 +469,16 @@ package final class RaftDriver: Replicator {
         return self.isServing && self.lease.isValid(at: self.now)
     }
 
+    package var needsRounds: Bool { self.lease.needsRounds }
+
     package func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
-        self.append(.read { [weak self] index in completion(index != nil && self?.isServing ?? false) })
+        self.rounds.confirm(completion) { [weak self] done in
+            self?.append(.read { [weak self] index in done(index != nil && self?.isServing ?? false) })
+        }
     }
+
+    /// Returns `true` if the lease shows that the data is at most `bound` old. Zero asks for a linearizable read.
+    private func holdsLease(for bound: Duration) -> Bool { self.holdsLease && (bound > .zero || !self.needsRounds) }
 }
 
 extension RaftDriver: Cluster {
@@ -483,7 +498,7 @@ extension RaftDriver: Cluster {
 
     func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool {
         guard self.applier.applied >= minimum, !self.awaitsComparison.load(ordering: .relaxed) else { return false }
-        return self.holdsLease || self.freshness.isFresh(within: bound, leader: self.leaderToAsk)
+        return self.holdsLease(for: bound) || self.freshness.isFresh(within: bound, leader: self.leaderToAsk)
     }
 
     func confirmFreshness(
@@ -494,12 +509,14 @@ extension RaftDriver: Cluster {
         if minimum == .zero { return self.confirmFreshness(within: bound, completion: completion) }
         if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
         guard self.isServing else {
+            // A new read index includes every entry that a client can know.
+            if bound == .zero { return self.confirmFreshness(within: bound, completion: completion) }
             self.freshness.wait(for: minimum, within: bound, leader: self.leaderToAsk, done: completion)
             return self.freshness.applied(through: self.applier.applied)
         }
         // A follower can apply an entry before the leader does.
         self.append(
-            .readers(of: self.id) { [freshness, applier] index in
+            .readers(of: self.id, isLinearizable: bound == .zero) { [freshness, applier] index in
                 guard let index else { return completion(.failure(.notLeader)) }
                 freshness.wait(for: min(minimum, index), within: nil, leader: nil, done: completion)
                 freshness.applied(through: applier.applied)
@@ -511,7 +528,7 @@ extension RaftDriver: Cluster {
     ) {
         if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
         if self.isServing {
-            if self.holdsLease { return completion(.success(())) }
+            if self.holdsLease(for: bound) { return completion(.success(())) }
             return self.confirmLeadership { completion($0 ? .success(()) : .failure(.notLeader)) }
         }
         self.freshness.confirm(within: bound, leader: self.leaderToAsk, done: completion)
@@ -543,7 +560,7 @@ extension RaftCore.Event {
     /// thread that reports it may hold the driver's lock.
     fileprivate var mayBePrompt: Bool {
         switch self {
-        case .message(.appendEntries, _), .message(.appendEntriesResult, _), .persisted: true
+        case .message(.appendEntries, _), .message(.appendEntriesResult, _), .persisted, .read: true
         default: false
         }
     }

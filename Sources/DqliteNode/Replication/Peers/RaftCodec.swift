@@ -73,7 +73,7 @@ enum RaftCodec {
         return Self.frame(mark, allocator)
     }
 
-    private static func microseconds(_ duration: Duration) -> UInt64 { UInt64(max(0, duration / .microseconds(1))) }
+    private static func microseconds(_ duration: Duration) -> UInt64 { UInt64(max(0, duration.wholeMicroseconds)) }
 
     /// Returns the frame of a message without its round, or `nil` for a snapshot, which uses a separate connection.
     static func frame(_ message: DqliteRaft.Message, allocator: ByteBufferAllocator) -> ByteBuffer? {

@@ -117,8 +117,13 @@ extension Cluster {
         self.checks.count("pauses")
         host.pause()
         let node = host.node
+        let instant: MonotonicInstant = host.clock.instant(at: self.now)
         self.after(self.plan.crashes.pauseDuration) { [unowned self] in
             guard host.node === node, host.isPaused else { return }
+            if self.plan.crashes.stopsClocks {
+                host.clock.resume(at: instant, from: self.now)
+                self.checks.count("stopped clocks")
+            }
             self.trace(host.id, "resumes")
             host.resume(seed: self.random.next())
         }

@@ -375,7 +375,8 @@ final class Cluster: @unchecked Sendable {
     /// Checks that no other node holds a lease when a leader is elected (rule 28).
     func checkLeases(against leader: Raft) {
         let term = leader.term
-        for host in self.hosts where host.id != leader.id {
+        // A lease outlasts its leader if the clock has stood still.
+        for host in self.hosts where host.id != leader.id && !host.clock.hasStopped {
             guard let node = host.node, node.raft.term < term, let end = node.raft.leaseEnd, node.instant < end else {
                 continue
             }

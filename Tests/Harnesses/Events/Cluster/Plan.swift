@@ -68,6 +68,8 @@ package struct Plan: Sendable {
         package var restoredDiskInterval: VirtualTime?
         package var pauseInterval: VirtualTime? = .seconds(8)
         package var pauseDuration: ClosedRange<VirtualTime> = .milliseconds(50)...(.seconds(2))
+        /// Whether a pause also stops the clock, as a hypervisor can.
+        package var stopsClocks = false
         /// The maximum drift of a clock, in parts per million.
         package var clockDrift = 40_000
     }
@@ -246,7 +248,8 @@ extension Plan {
         self.raft.maximumCatchUpSize = random.pick([1, 2 << 10, 8 << 10])
         self.raft.pacesCatchUp = random.once(in: 2)
         self.raft.maximumUnstableSize = random.pick([8 << 10, 64 << 10])
-        self.raft.leases = !random.once(in: 5)
+        self.raft.leases = !random.once(in: 5) && seed.isMultiple(of: 2)
+        self.crashes.stopsClocks = !self.raft.leases && seed % 4 != 3
         (self.raft.shortensPromises, self.reportsRefusals) = (seed % 4 != 0, seed % 3 != 0)
         self.log.segmentSize = random.pick([8 << 10, 32 << 10])
         self.log.recentEntriesSize = random.pick([1 << 10, 8 << 10, 32 << 10])

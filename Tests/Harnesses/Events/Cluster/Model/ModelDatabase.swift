@@ -166,7 +166,7 @@ extension ModelDatabase {
     func readByLease(_ request: Request) {
         let snapshot = self.view
         let judge = {
-            if self.node.driver.holdsLease {
+            if self.node.driver.holdsLease, !self.node.driver.needsRounds {
                 self.serve(request, from: snapshot, "reads by lease")
             } else {
                 self.node.readByIndex(request)

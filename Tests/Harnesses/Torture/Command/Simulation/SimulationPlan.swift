@@ -129,7 +129,7 @@ struct SimulationPlan: Sendable {
         self.settings = [
             "LOG_LEVEL=info", "LOG_SEGMENT_SIZE=\(segmentSize)MiB",
             "MEMORY_LIMIT=\(memory)MiB", "CHECKPOINT_PAGES=\(random.pick([10, 100, 1000]))",
-            "CHECKPOINT_IDLE_LIMIT=\(idleLimit)s", "LEASES=\(random.pick(["yes", "yes", "no"]))",
+            "CHECKPOINT_IDLE_LIMIT=\(idleLimit)s", "LEASES=\(random.pick(["yes", "no", "no"]))",
             "REPLACEMENT_DELAY=\(ordeal == .otherMembers ? 3 : random.pick([3, 10, 60]))s",
             "UPGRADE_DELAY=2s",
             "ELECTION_TIMEOUT=\(random.pick([500, 800, 800, 1200]))ms",
