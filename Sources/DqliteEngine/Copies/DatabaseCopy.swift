@@ -1,7 +1,7 @@
 internal import DqliteFiles
 internal import DqliteProtocol
 
-/// A copy of a database with all its committed changes, in a temporary file.
+/// A copy of a database with all its committed changes, in a temporary file. Its free pages are empty.
 ///
 /// The database does not keep anything in memory for the copy, so a client can read the copy slowly. The file is
 /// deleted when the last reference to the copy is released.
@@ -41,6 +41,7 @@ package final class DatabaseCopy: Sendable {
             space.use(bytes.count)
             offset += bytes.count
         }
+        try EngineError.onDisk(FailureCode.inputOutput) { try FreePages.erase(in: self.file) }
     }
 
     /// Reads `count` bytes, or fewer at the end of the file. `completion` is called on a thread of the engine, or on

@@ -42,9 +42,10 @@ struct ErasureTests {
                 try await cluster.sql("DELETE FROM person WHERE id > 0")
                 try await cluster.run("dqlite database delete --members 10.0.0.1:9001 --yes tenant-42")
 
-                // Without the recipe, free pages and the log keep the data.
+                // Without the recipe, the nodes keep the data, but a new backup does not.
                 try await cluster.run("dqlite backup --members 10.0.0.1:9001 bookmarks before.db")
-                #expect(try Data(contentsOf: URL(filePath: cluster.path + "/before.db")).has(secrets[0]))
+                #expect(try !Data(contentsOf: URL(filePath: cluster.path + "/before.db")).has(secrets[0]))
+                #expect(try remains(secrets[0]).allSatisfy { !$0.isEmpty })
                 #expect(try remains(secrets[1]).allSatisfy { $0.contains { $0.hasPrefix("log/") } })
 
                 try await cluster.run("dqlite sql --members 10.0.0.1:9001 bookmarks \"VACUUM\"")
@@ -67,9 +68,9 @@ struct ErasureTests {
 
                 // A session can overwrite what it deletes.
                 try await cluster.sql("DROP TABLE person; " + rows(secrets[0]))
+                try await cluster.wait { try remains(secrets[0])[0].contains("databases/bookmarks") }
                 try await cluster.sql("PRAGMA secure_delete = ON; DELETE FROM person WHERE id > 0")
-                try await cluster.run("dqlite backup --members 10.0.0.1:9001 bookmarks after.db")
-                #expect(try !Data(contentsOf: URL(filePath: cluster.path + "/after.db")).has(secrets[0]))
+                try await cluster.wait { try !remains(secrets[0])[0].contains("databases/bookmarks") }
             }
         }
     }

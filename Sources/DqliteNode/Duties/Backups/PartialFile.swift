@@ -66,7 +66,8 @@ package final class PartialFile: Sendable {
         try Self.writing(self.path) { () throws(FileError) in try self.file.write(bytes, at: offset) }
     }
 
-    /// Checks the content, makes it durable, and moves the file to its path, where it replaces an older database.
+    /// Erases the free pages, checks the content, makes it durable, and moves the file to its path, where it replaces
+    /// an older database.
     ///
     /// - Parameters:
     ///   - definitions: Those with which the indexes were built, as far as they are at hand.
@@ -83,6 +84,8 @@ package final class PartialFile: Sendable {
     @discardableResult
     func finish(checkingWith definitions: Definitions, recorded: Set<String>? = nil) async throws -> String? {
         try await interruptible { interruption in
+            // A continuous backup has the exact pages, and so has the dump of a node with release 0.9.0.
+            try Self.writing(self.path) { () throws(FileError) in try FreePages.erase(in: self.file) }
             let difference: String?
             do throws(EngineError) {
                 difference = try PlainDatabase.check(

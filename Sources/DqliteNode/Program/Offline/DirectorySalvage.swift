@@ -200,7 +200,9 @@ package struct DirectorySalvage {
                 return self.lose("\(name): nothing is saved: \(error.message)")
             }
         }
-        try PageFile(reading: isExact ? copy : rebuilt).sync()
+        let file = try OpenFile(isExact ? copy : rebuilt, .write)
+        try FreePages.erase(in: file)
+        try file.sync()
         try Files.rename(isExact ? copy : rebuilt, to: path)
         try Files.syncDirectory(folder)
         self.saved[folder, default: []].append(name)
