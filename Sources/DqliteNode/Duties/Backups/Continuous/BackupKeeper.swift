@@ -22,6 +22,7 @@ struct BackupKeeper: Sendable {
         guard settings.isEnabled else { return nil }
         var report = ContinuousBackupReport(location: settings.place)
         report.retentionMilliseconds = settings.retention.wholeMilliseconds
+        report.error = status.errors[.sharing] ?? ""
         guard status.isLeading, let engine = self.data.engines.engine else { return report }
         if status.mayLackChanges(of: engine) {
             let lag = ContinuousClock.now - status.completeAt
@@ -47,6 +48,8 @@ struct BackupKeeper: Sendable {
         case (.histories, _):
             self.member.logger.warning("The continuous backup has several histories", metadata: metadata)
         case (.listing, _?): self.member.logger.warning("Cannot list the continuous backup", metadata: metadata)
+        case (.sharing, _?):
+            self.member.logger.error("This node does not see the continuous backup of the leader", metadata: metadata)
         case (.clock, _): self.member.logger.warning("The clock is behind the continuous backup", metadata: metadata)
         case (.deletion, nil):
             self.member.logger.notice("The continuous backup deletes old objects again", metadata: metadata)
@@ -99,7 +102,9 @@ struct BackupKeeper: Sendable {
     var warning: String? {
         let status = self.status.current
         guard status.isLeading else {
-            return status.errors[.listing].map { "it cannot use the continuous backup: \($0)" }
+            return (status.errors[.listing] ?? status.errors[.sharing]).map {
+                "it cannot use the continuous backup: \($0)"
+            }
         }
         guard !status.otherClusters.isEmpty else { return nil }
         return "its cluster began empty, but the backup location has the history of "
@@ -107,7 +112,8 @@ struct BackupKeeper: Sendable {
             + #"; see "The nodes are empty, but have a backup" in docs/recovery.md"#
     }
 
-    /// Lists the storage until that has worked once. Otherwise, wrong keys would show only after a failover.
+    /// Lists the storage until that has worked once. Otherwise, wrong keys would show only after a failover. Then
+    /// watches that a directory is shared, until the task is canceled.
     func checkAccess(to storage: any DqliteBackupStorage) async throws {
         try await Duty.backoff.retry {
             var problem: String?
@@ -120,6 +126,7 @@ struct BackupKeeper: Sendable {
             self.note(problem, in: .listing)
             return problem == nil
         }
+        if self.hasDirectory { try await self.watchSharing(of: storage) }
     }
 
     private func logSettings() {

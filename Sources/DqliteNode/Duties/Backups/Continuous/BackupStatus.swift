@@ -4,7 +4,7 @@ import DqliteRaft
 /// The state of a member's continuous backup.
 struct BackupStatus: Equatable, Sendable {
     /// The activities that can fail independently, the most important one first.
-    enum Activity: Comparable { case rounds, databases, bases, listing, histories, deletion, clock }
+    enum Activity: Comparable { case rounds, databases, bases, listing, sharing, histories, deletion, clock }
 
     /// Whether this member stores the changes, because it has been the leader in the current term.
     var isLeading = false
