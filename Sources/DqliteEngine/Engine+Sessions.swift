@@ -19,7 +19,7 @@ extension Engine {
         // The dictionary's order depends on addresses, so a seed would not repeat its run.
         for sessions in groups.values.sorted(by: { $0[0].number < $1[0].number }) {
             var idle: [SessionClient: SessionReport] = [:]
-            let all = sessions[0].database.reports(of: sessions, withStatements: withStatements)
+            let all = sessions[0].database.reports(of: sessions, statements: withStatements ? .verbatim : nil)
             for (session, report) in zip(sessions, all) {
                 guard session.isStateless, report.urgency == 0 else {
                     reports.append(report)
@@ -36,7 +36,8 @@ extension Engine {
     /// Interrupts the statement of a session, rolls back its transaction, and closes it. If the session is committing,
     /// that ends first. `completion` is called on a thread of the engine when the session has closed.
     ///
-    /// - Returns: The session as it was before, or `nil` if there is none. `completion` is not called then.
+    /// - Returns: The session as it was before, without the values of its statement. `nil` if there is none;
+    ///   `completion` is not called then.
     package func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport? {
         guard let session = self.state.withLock({ $0.sessions[number] }) else { return nil }
         let report = session.database.reports(of: [session])[0]

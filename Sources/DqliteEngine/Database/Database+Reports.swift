@@ -6,13 +6,15 @@ internal import Synchronization
 /// Describes the sessions of a database for operators.
 extension Database {
     /// Describes sessions with their parts in the write lock at one moment, so at most one of them holds it.
-    func reports(of sessions: [any DatabaseSession], withStatements: Bool = true) -> [SessionReport] {
+    func reports(of sessions: [any DatabaseSession], statements form: StatementText.Form? = .withoutValues)
+        -> [SessionReport]
+    {
         let queue = self.state.withLock { $0.queue }
         let now = self.parts.clock.now
         var waits: [UInt64: Instant] = [:]
         for waiter in queue.waiters { waits[waiter.owner] = waiter.since }
         return sessions.map { session in
-            var report = session.report(now: now, withStatement: withStatements)
+            var report = session.report(now: now, statement: form)
             if let holder = queue.holder, holder.owner == session.number {
                 report.holdsWriteLock = true
                 report.lockAgeMilliseconds = (now - holder.since).wholeMilliseconds

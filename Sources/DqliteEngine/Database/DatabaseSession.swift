@@ -16,7 +16,7 @@ protocol DatabaseSession: AnyObject, Sendable {
     /// Returns `true` if a request is running, or has ended within `time`.
     func wasUsed(within time: Duration) -> Bool
     /// Describes the session, except for its part in the write lock.
-    func report(now: Instant, withStatement: Bool) -> SessionReport
+    func report(now: Instant, statement form: StatementText.Form?) -> SessionReport
     func writeLockGranted(_ ticket: WriterQueue.Ticket)
     func writeLockDenied(_ ticket: WriterQueue.Ticket, because reason: StopReason)
     /// Continues the operation after its wait for a commit or for proof of leadership has ended. The calling thread

@@ -257,10 +257,10 @@ extension EngineSession {
         self.endWait(because: .ended)
     }
 
-    func report(now: Instant, withStatement: Bool) -> SessionReport {
+    func report(now: Instant, statement form: StatementText.Form?) -> SessionReport {
         var (hasJustRead, transactionStart) = (false, self.runner.snapshot.start)
         var report = self.state.withLock { state in
-            if withStatement, let operation = state.machine.unbegunOperation, operation.kind != .finalize {
+            if form != nil, let operation = state.machine.unbegunOperation, operation.kind != .finalize {
                 self.runner.noteStatement(of: operation)
             }
             var report = SessionReport(
@@ -277,37 +277,10 @@ extension EngineSession {
         report.ageMilliseconds = (now - self.opening).wholeMilliseconds
         report.inTransaction = transactionStart != nil
         report.transactionAgeMilliseconds = transactionStart.map { max(1, (now - $0).wholeMilliseconds) } ?? 0
-        if withStatement { report.statement = hasJustRead ? self.lastRead.text : self.runner.statementText.text }
+        if let form {
+            report.statement = hasJustRead ? self.lastRead.text(form) : self.runner.statementText.text(form)
+        }
         return report
-    }
-}
-
-// MARK: Sessions that their owners can replace
-
-extension EngineSession {
-    /// Keeps the session open until ``endClaim()``. Without a claim, the engine may close it while it is idle, to make
-    /// room for another database. Returns `false` if it has done so.
-    package func claim() -> Bool {
-        self.state.withLock { state in
-            if !state.isRetired { state.claims = (state.claims ?? 0) + 1 }
-            return !state.isRetired
-        }
-    }
-
-    package func endClaim() { self.state.withLock { $0.claims = $0.claims.map { $0 - 1 } } }
-
-    /// Whether ``retire()`` would succeed.
-    var isDispensable: Bool { self.state.withLock { $0.isDispensable } }
-
-    /// Whether the session is retired or closing.
-    var isLeaving: Bool { self.state.withLock { $0.isRetired || $0.machine.isClosing } }
-
-    /// Rejects further claims and returns `true`, unless the session is in use. Close it afterwards.
-    func retire() -> Bool {
-        self.state.withLock { state in
-            if state.isDispensable { state.isRetired = true }
-            return state.isRetired
-        }
     }
 }
 

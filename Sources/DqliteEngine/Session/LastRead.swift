@@ -23,7 +23,7 @@ final class LastRead: Sendable {
         return time < 0 ? nil : Instant(.nanoseconds(time))
     }
 
-    var text: String { self.sql.withLock { $0.text } }
+    func text(_ form: StatementText.Form) -> String { self.sql.withLock { $0.text(form) } }
 
     /// Records a read. Of concurrent reads, any one can remain.
     ///
@@ -33,6 +33,7 @@ final class LastRead: Sendable {
             self.sql.withLock { text in
                 self.hash.store(hash, ordering: .relaxed)
                 text.set(UnsafeRawBufferPointer(start: sql, count: strnlen(sql, StatementText.maximumSize + 1)))
+                text.set(statement.label)
             }
         }
         self.time.store(end, ordering: .relaxed)

@@ -10,7 +10,7 @@ package struct SessionClient: Hashable, Sendable {
     package init(name: String = "", address: String = "") { (self.name, self.address) = (name, address) }
 }
 
-/// An event of a session that an operator may want to know about.
+/// An event of a session that an operator may want to know about. Its statements have no values.
 package enum SessionEvent: Sendable {
     /// The statement of the session is still running after ``EngineConfiguration/slowStatement``.
     case slow(SessionReport)

@@ -32,6 +32,7 @@ extension StatementRunner {
         }
         guard let statement = compiled.statement else { throw Self.emptyStatement }
         self.meter.call?.label = statement.label
+        self.statementText.set(statement.label)
         guard compiled.tail <= self.configuration.maximumStatementBytesPerSession - self.registry.byteCount else {
             throw EngineError(
                 code: FailureCode.full,

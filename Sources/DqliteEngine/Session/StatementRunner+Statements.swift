@@ -43,7 +43,10 @@ extension StatementRunner {
                     try self.checkTransaction()
                 }
                 switch try self.findStatement(at: thread) {
-                case .found: execution.stage = .writeLock
+                case .found:
+                    self.statementText.set(
+                        execution.replacement.map { AccountLabel($0.text) } ?? self.current.statement.label)
+                    execution.stage = .writeLock
                 // SQL without a statement would respond without passing `prepareCopy`, which begins each transaction on
                 // a private copy. Leave it to the leader.
                 case .none where self.isOnCopy: throw Self.notOnCopy

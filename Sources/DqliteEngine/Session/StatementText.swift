@@ -4,7 +4,15 @@ internal import Synchronization
 struct StatementText: ~Copyable, Sendable {
     static let maximumSize = 1024
 
-    private let bytes = Mutex<[UInt8]>([])
+    enum Form {
+        /// For administrators who ask for it.
+        case verbatim
+        /// For the log.
+        case withoutValues
+    }
+
+    /// The label is `nil` until SQLite has compiled the statement.
+    private let state = Mutex<(bytes: [UInt8], label: AccountLabel?)>(([], nil))
 
     /// Replaces the text. Only the first call allocates memory.
     func set(_ sql: UnsafeRawBufferPointer) {
@@ -12,17 +20,24 @@ struct StatementText: ~Copyable, Sendable {
         // Do not cut a character, which has at most three continuation bytes.
         while count < sql.count, count > Self.maximumSize - 3, sql[count] & 0xc0 == 0x80 { count -= 1 }
         let start = UnsafeRawBufferPointer(rebasing: sql[..<count])
-        self.bytes.withLock { bytes in
-            bytes.removeAll(keepingCapacity: true)
-            bytes.reserveCapacity(Self.maximumSize)
-            bytes.append(contentsOf: start)
+        self.state.withLock { state in
+            state.bytes.removeAll(keepingCapacity: true)
+            state.bytes.reserveCapacity(Self.maximumSize)
+            state.bytes.append(contentsOf: start)
+            state.label = nil
         }
     }
 
-    /// The text, without the white space before it.
-    var text: String {
-        self.bytes.withLock { bytes in
-            String(decoding: bytes.drop { $0 == 32 || (9...13).contains($0) }, as: UTF8.self)
+    /// Adds the label of the statement with which the text begins.
+    func set(_ label: AccountLabel) { self.state.withLock { $0.label = label } }
+
+    /// Returns the text, without the white space before it.
+    func text(_ form: Form) -> String {
+        self.state.withLock { state in
+            guard form == .withoutValues, !state.bytes.isEmpty else {
+                return String(decoding: state.bytes.drop { $0 == 32 || (9...13).contains($0) }, as: UTF8.self)
+            }
+            return (state.label ?? state.bytes.withUnsafeBytes { AccountLabel(notCompiled: $0) }).text
         }
     }
 }

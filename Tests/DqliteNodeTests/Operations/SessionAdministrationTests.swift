@@ -210,7 +210,8 @@ struct SessionAdministrationTests {
             let error = await Self.error { try await waiter.execute("DELETE FROM t", options: options) }
             #expect(error != nil && !String(reflecting: error).contains("literal"))
             let line = try await log.line(message)
-            #expect(line["dqlite.statement"] == #""INSERT INTO t\nVALUES ('literal')""#)
+            #expect(line["dqlite.statement"] == #""INSERT INTO t VALUES (?)""#)
+            #expect(!"\(log.events.withLock { $0 })".contains("literal"))
             #expect(line["dqlite.idle"] != nil && line["dqlite.lock_held"] != nil)
             #expect(line["waiter.address"] != nil && line["waiter.address"] != line["client.address"])
             await holder.close()
