@@ -304,7 +304,13 @@ package final class Engine: Sendable {
         return try Database(
             name: key.name, directory: self.directory, exists: exists, checkpoint: checkpoint, parts: self.parts,
             checkLimit: { () throws(EngineError) in try box.engine?.checkLimit(for: key) },
-            checkpointed: { box.engine?.checkpointed(key) })
+            checkpointed: { box.engine?.checkpointed(key) },
+            openSession: { () throws(EngineError) in
+                guard let engine = box.engine else { throw EngineError(StopReason.closing) }
+                // A file name can look like a URI.
+                let uri = "file:" + key.name.percentEncoded
+                return try engine.openSession(database: uri, encoding: .protobuf, isStateless: true)
+            })
     }
 
     /// Closes the file of a database if it contains all changes and nothing uses it.

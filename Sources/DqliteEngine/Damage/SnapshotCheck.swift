@@ -59,7 +59,7 @@ package struct SnapshotCheck: Sendable {
             }
             self.parts = []
             self.newestEntry = entry.index
-            self.definitions = frames.definitions ?? self.definitions
+            self.definitions = frames.definitions ?? DefinitionRecord(self.definitions).withoutIndexes.bytes
         }
     }
 

@@ -180,10 +180,12 @@ extension Database {
         switch result {
         case .success(let index) where !cut.part.isLast: self.committed(cut.part, of: group, at: index)
         case .success(let index):
-            if let record = group.schemaChange?.record { self.definitions.willApply(record, at: index) }
+            let change = group.schemaChange
+            self.definitions.willApply(
+                change?.record, at: index, from: .this(changesSchema: change?.changesSchema == true))
             let code = self.pager.apply(group, at: index.rawValue)
             guard code.value == SQLITE_OK else { return self.postpone(cut, at: index, because: code) }
-            if group.schemaChange != nil { self.definitions.schemaHasChanged() }
+            self.definitions.didApply()
             self.noteExistence()
             let (receipts, digest) = (group.receipts, self.pager.digest)
             if receipts.count > 0 { self.parts.receipts.add(receipts.bytes, of: DatabaseKey(self.name), at: index) }
@@ -299,7 +301,7 @@ extension Database {
     ///
     /// - Returns: The reason why the entry has to wait, or `nil` if it is applied.
     func apply(_ frames: FramesView, at index: LogIndex) throws(EngineError) -> Obstacle? {
-        let (pages, part, definitions) = (frames.pages, frames.part, frames.definitions)
+        let (pages, part) = (frames.pages, frames.part)
         let (applied, isHeld) = self.state.withLock { ($0.appliedIndex, $0.checkpoint.holdsWriters) }
         // Skip an entry that was applied before, or that the file already contained when it was opened.
         if index <= applied { return nil }
@@ -315,7 +317,11 @@ extension Database {
         }
         try self.checkDamage()
         if part.isFirst { self.discardParts() }
-        if let definitions { self.definitions.willApply(DefinitionRecord(definitions), at: index) }
+        if part.isLast, part.count == 1 || !pages.isEmpty {
+            let version = frames.header.map { UnsafeRawPointer($0 + 40).loadUnaligned(as: UInt32.self) }
+            self.definitions.willApply(
+                frames.definitions.map(DefinitionRecord.init), at: index, from: .other(schemaVersion: version))
+        }
         if part.count == 1 {
             let code = self.pager.apply(pages, at: index.rawValue)
             guard code.value == SQLITE_OK else { return try self.obstacle(code, at: index) }
@@ -324,11 +330,7 @@ extension Database {
             if let obstacle = try self.collect(pages, part, at: index) { return obstacle }
             guard part.isLast else { return nil }
         }
-        if definitions != nil {
-            self.definitions.schemaHasChanged()
-        } else if !self.parts.configuration.definitions.isEmpty, let header = frames.header {
-            self.definitions.applied(schemaVersion: UnsafeRawPointer(header + 40).loadUnaligned(as: UInt32.self))
-        }
+        self.definitions.didApply()
         self.noteExistence()
         self.recordSize(Int(self.pager.statistics.pages), at: index)
         let whole = part.count > 1 ? self.state.withLock { $0.parts?.group } : nil

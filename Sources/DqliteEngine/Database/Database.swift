@@ -158,6 +158,9 @@ final class Database: AlarmTarget {
     let checkLimit: @Sendable () throws(EngineError) -> Void
     /// Called when a checkpoint has finished.
     let checkpointed: @Sendable () -> Void
+    /// Opens a stateless session for the engine's own work.
+    let openSession: @Sendable () throws(EngineError) -> EngineSession
+    let indexWaits = Mutex(IndexWaits())
     let lane: Lane
     /// Whether a client or an entry has used the database since the last sweep.
     let wasUsed: Atomic<Bool> = Atomic(false)
@@ -173,7 +176,8 @@ final class Database: AlarmTarget {
     /// - Parameter checkpoint: The last checkpoint of the file, or `nil` if the log has no record of one.
     init(
         name: String, directory: String, exists: Bool, checkpoint: CheckpointProgress?, parts: EngineParts,
-        checkLimit: @escaping @Sendable () throws(EngineError) -> Void, checkpointed: @escaping @Sendable () -> Void
+        checkLimit: @escaping @Sendable () throws(EngineError) -> Void, checkpointed: @escaping @Sendable () -> Void,
+        openSession: @escaping @Sendable () throws(EngineError) -> EngineSession
     ) throws(EngineError) {
         self.name = name
         self.label = AccountLabel(name)
@@ -196,6 +200,7 @@ final class Database: AlarmTarget {
         self.existsFlag = Atomic(exists)
         self.checkLimit = checkLimit
         self.checkpointed = checkpointed
+        self.openSession = openSession
         let target = WeakDatabase()
         self.lane = Lane(pool: parts.lanePool) { target.value?.maintainOverlay() ?? true }
         target.value = self

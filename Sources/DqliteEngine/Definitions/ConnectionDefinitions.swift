@@ -194,8 +194,9 @@ final class ConnectionDefinitions {
     // MARK: Changes of the schema
 
     /// Call this before a statement that changes the schema of the database.
-    func willChangeSchema(with sql: String) throws(EngineError) {
+    func willChangeSchema(with sql: String, on connection: Connection) throws(EngineError) {
         self.changesSchema = true
+        if ComputedIndex.mayBeCreated(by: sql) { connection.indexes?.mayAddIndex = true }
         guard !self.own.isEmpty, let overlay = self.overlay else { return }
         let keys = SchemaText(sql).definitions.intersection(self.own.record.versions.keys)
         self.ledger.introduce(keys.subtracting(self.removed ?? keys), onOverlay: overlay)
@@ -210,12 +211,20 @@ final class ConnectionDefinitions {
 
     /// Updates the record if the transaction that was just committed has changed the schema.
     func committed(on connection: Connection) {
+        let hasRebuiltAll = self.hasRebuiltIndexes
         let adoption = exchange(&self.adoptions, with: []).last
         // The SQL that the functions of an extension run is seen only by the authorizer.
         let hasChanged = exchange(&connection.authorizer.hasSeenDefinition, with: false) && !self.own.isEmpty
-        guard exchange(&self.changesSchema, with: false) || hasChanged, let overlay = self.overlay else { return }
+        if hasChanged { connection.indexes?.mayAddIndex = true }
+        let changesSchema = exchange(&self.changesSchema, with: false) || hasChanged
+        let hasIndexes = connection.indexes?.committed(
+            on: connection, changesSchema: changesSchema, hasRebuiltAll: hasRebuiltAll)
+        guard changesSchema, let overlay = self.overlay else { return }
         let (earlier, own) = (self.record, self.own.record.versions)
-        guard !self.own.isEmpty || !earlier.versions.isEmpty else { return }
+        guard !self.own.isEmpty || !earlier.versions.isEmpty else {
+            if hasIndexes == true { self.ledger.commit(earlier, onOverlay: overlay) }
+            return
+        }
         // If the schema cannot be read because the request was interrupted, record every name that it may use. The next
         // change of the schema corrects that.
         let keys =
@@ -230,13 +239,14 @@ final class ConnectionDefinitions {
                 record.versions[key] = earlier.versions[key] ?? (self.removed?.contains(key) == false ? own[key] : nil)
             }
         }
-        self.replaceRecord(with: record)
+        self.ledger.commit(record, onOverlay: overlay)
     }
 
-    /// Sets the record for the transaction that was just committed.
+    /// Sets the record for the import that was just committed.
     func replaceRecord(with record: DefinitionRecord) {
         self.changesSchema = false
         guard let overlay = self.overlay else { return }
+        self.ledger.indexes.commitImport(record.indexes, onOverlay: overlay)
         self.ledger.commit(record, onOverlay: overlay)
     }
 
@@ -294,6 +304,9 @@ final class ConnectionDefinitions {
     }
 
     var isAdopting: Bool { !self.adoptions.isEmpty }
+
+    /// Whether the open transaction has built all indexes again for other versions.
+    var hasRebuiltIndexes: Bool { self.adoptions.last?.keys.isEmpty == false }
 
     /// Gives up the versions whose indexes SQLite has rolled back. Call this before each statement.
     func followRollback(on connection: Connection) throws(EngineError) {

@@ -11,13 +11,22 @@ internal import Synchronization
 ///    ``commit(_:onOverlay:)``. Each new overlay has a new *generation*, and starts without the changes of the last.
 /// 2. The leader *cuts* a commit group: it takes the overlay's new pages for the next log entry. The change goes into
 ///    the same entry; see ``takeChange(ofOverlay:)``.
-/// 3. Each node applies that entry, between ``willApply(_:at:)`` and ``schemaHasChanged()``.
+/// 3. Each node applies that entry, between ``willApply(_:at:from:)`` and ``didApply()``.
 /// 4. A checkpoint writes the pages to the file, and stores the record; see ``recordForCheckpoint(at:)``.
 final class DefinitionLedger: Sendable {
-    /// A change of the schema by the transactions of a commit group.
+    /// The effect of a commit group on the record and the schema.
     struct Change {
-        /// The new record, or `nil` if it stays the same.
+        /// The record for the entry, or `nil` if it needs none.
         var record: DefinitionRecord?
+        var changesSchema = true
+    }
+
+    /// The leader that has made an entry. Only that one knows whether the entry changes the schema, so other nodes
+    /// compare the version in the header of the database.
+    enum Author {
+        case this(changesSchema: Bool)
+        /// The version is `nil` if the entry lacks the header.
+        case other(schemaVersion: UInt32?)
     }
 
     private struct State {
@@ -31,6 +40,8 @@ final class DefinitionLedger: Sendable {
         var introduced: (generation: UInt64, keys: Set<DefinitionKey>) = (0, [])
         /// The version of the schema in the newest entry of another leader.
         var schemaVersion: UInt32?
+        /// Whether the entry that is being applied changes the schema or the versions.
+        var isChanging = false
 
         var newest: DefinitionRecord { self.history[self.history.count - 1].record }
 
@@ -38,6 +49,7 @@ final class DefinitionLedger: Sendable {
         func position(at index: LogIndex) -> Int { self.history.lastIndex { $0.index <= index } ?? 0 }
     }
 
+    let indexes: IndexLedger
     private let state: Mutex<State>
     private let changes = Atomic<UInt64>(0)
     private let isInUse: Atomic<Bool>
@@ -46,6 +58,7 @@ final class DefinitionLedger: Sendable {
     init(_ record: DefinitionRecord, at index: LogIndex) {
         self.state = Mutex(State(history: [(index, record)], applied: record))
         self.isInUse = Atomic(!record.versions.isEmpty)
+        self.indexes = IndexLedger(record.indexes)
     }
 
     /// Whether any record has named a definition since the database was opened.
@@ -70,25 +83,41 @@ final class DefinitionLedger: Sendable {
     /// The records that a snapshot can have if it opens now. They differ while an entry is being applied.
     var committed: [DefinitionRecord] { self.state.withLock { [$0.applied, $0.newest] } }
 
-    /// Announces the record of a committed entry. Call this before a reader or a checkpoint can see its pages.
-    func willApply(_ record: DefinitionRecord, at index: LogIndex) {
-        self.note(record)
-        self.change { state in
+    /// Announces a committed entry with its record, if it has one. Call this before a reader or a checkpoint can see
+    /// its pages.
+    func willApply(_ listed: DefinitionRecord?, at index: LogIndex, from author: Author) {
+        if let listed { self.note(listed) }
+        var (isOwn, hasNewVersions) = (false, false)
+        let (indexes, changesSchema) = self.state.withLock { state in
+            let record = listed ?? state.newest.withoutIndexes
+            hasNewVersions = record.versions != state.newest.versions
+            if hasNewVersions { state.isChanging = true }
+            switch author {
+            case .this(let changesSchema):
+                isOwn = true
+                if changesSchema { state.isChanging = true }
+            case .other(let version):
+                if let version, exchange(&state.schemaVersion, with: version) != version { state.isChanging = true }
+            }
             // After a start, the node applies the entries since its last finished checkpoint again. The first record is
             // that of the last checkpoint that has begun, so it can be newer than such an entry.
-            guard index > state.history[state.history.count - 1].index, record != state.newest else { return }
-            state.history.append((index, record))
+            if index > state.history[state.history.count - 1].index, record != state.newest {
+                state.history.append((index, record))
+            }
+            return (state.newest.indexes, state.isChanging)
         }
+        if hasNewVersions { self.changes.add(1, ordering: .releasing) }
+        self.indexes.willApply(indexes, changesSchema: changesSchema, isOwn: isOwn)
     }
 
-    /// Records that the pages of an entry are applied, which has changed the schema or the record.
-    func schemaHasChanged() { self.change { $0.applied = $0.newest } }
-
-    /// Does the same if an applied entry has a new version of the schema. Only the leader that has made an entry knows
-    /// whether it changes the schema, so other nodes compare the version in the header of the database.
-    func applied(schemaVersion: UInt32) {
-        let earlier = self.state.withLock { exchange(&$0.schemaVersion, with: schemaVersion) }
-        if earlier != schemaVersion { self.schemaHasChanged() }
+    /// Records that the pages of the announced entry are applied.
+    func didApply() {
+        let hasChanged = self.state.withLock { state in
+            state.applied = state.newest
+            return exchange(&state.isChanging, with: false)
+        }
+        if hasChanged { self.changes.add(1, ordering: .releasing) }
+        self.indexes.didApply()
     }
 
     /// Returns the record of a snapshot's pages. The ledger still has it, because no checkpoint passes a snapshot.
@@ -132,19 +161,22 @@ final class DefinitionLedger: Sendable {
     /// no group can take the transaction's pages without this change.
     func commit(_ record: DefinitionRecord, onOverlay generation: UInt64) {
         self.note(record)
+        let record = record.withoutIndexes
         self.change { state in
             let earlier = state.overlay?.generation == generation ? state.overlay : nil
-            let isNew = record != earlier?.record ?? state.newest
+            let isNew = record.versions != (earlier?.record ?? state.newest).versions
             state.overlay = (generation, record, Change(record: isNew ? record : earlier?.uncut?.record))
         }
     }
 
     /// Returns the change for the commit group that has just taken the overlay's new pages, or `nil` if there is none.
     func takeChange(ofOverlay generation: UInt64) -> Change? {
-        self.state.withLock { state in
-            guard state.overlay?.generation == generation else { return nil }
-            defer { state.overlay?.uncut = nil }
-            return state.overlay?.uncut
+        let change = self.state.withLock { state in
+            state.overlay?.generation == generation ? state.overlay?.uncut.take() : nil
         }
+        guard let indexes = self.indexes.record(ofOverlay: generation) else { return change }
+        var record = self.record(ofOverlay: generation)
+        record.indexes = indexes
+        return Change(record: record, changesSchema: change != nil)
     }
 }

@@ -42,6 +42,8 @@ package struct DefinitionRecord: Hashable, Sendable {
     package static let unknown: UInt64 = 0
 
     package var versions: [DefinitionKey: UInt64] = [:]
+    /// The version of SQLite that the computed indexes fit, or `nil` if there are none or it is not known.
+    var indexes: IndexRecord?
 
     package init() {}
 
@@ -56,9 +58,20 @@ package struct DefinitionRecord: Hashable, Sendable {
             guard let kind = DefinitionKey.Kind(rawValue: item.kind) else { continue }
             self.versions[DefinitionKey(kind, item.name)] = item.version
         }
+        self.indexes = IndexRecord(in: list?.definitions ?? [])
     }
 
-    package var bytes: [UInt8] { self.versions.isEmpty ? [] : DefinitionList(definitions: self.list).protobufBytes() }
+    package var bytes: [UInt8] {
+        let list = self.list + (self.indexes?.list ?? [])
+        return list.isEmpty ? [] : DefinitionList(definitions: list).protobufBytes()
+    }
+
+    /// The record after an entry that has none. See ``IndexRecord``.
+    var withoutIndexes: DefinitionRecord {
+        var record = self
+        record.indexes = nil
+        return record
+    }
 
     package var list: [DefinitionVersion] {
         self.versions.sorted { $0.key < $1.key }.map { key, version in

@@ -127,6 +127,7 @@ extension PlainDatabase {
             record.versions[module] = DefinitionRecord.unknown
         }
         for key in missing.sorted().prefix(Self.maximumUnknownCount) { record.versions[key] = DefinitionRecord.unknown }
+        if unchecked.isEmpty, (try? ComputedIndex.all(in: self))?.isEmpty == false { record.indexes = IndexRecord() }
         return record
     }
 

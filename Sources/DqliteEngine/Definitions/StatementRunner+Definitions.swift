@@ -6,6 +6,11 @@ extension StatementRunner {
     ///
     /// - Parameter isReindex: Returns whether that statement is a REINDEX of everything.
     func updateDefinitions(of connection: Connection, isReindex: () -> Bool) throws(EngineError) {
+        if connection.indexes == nil {
+            let overlay = connection.view == .overlay && !connection.isPrivate ? self.overlay?.generation : nil
+            connection.indexes = ConnectionIndexes(self.database.definitions.indexes, overlay: overlay)
+        }
+        connection.indexes?.update(for: connection)
         guard let definitions = connection.definitions else { return }
         if definitions.isAdopting {
             try self.perform(on: connection) { () throws(EngineError) in try definitions.followRollback(on: connection)
@@ -39,9 +44,9 @@ extension StatementRunner {
 
     /// Call this just before a statement runs. A writer may have waited for the write lock while the record changed.
     func prepareDefinitions(for statement: Statement, on connection: Connection) throws(EngineError) {
-        guard let definitions = connection.definitions else { return }
         let traits = statement.traits
         try self.updateDefinitions(of: connection) { traits.contains(.rebuildsIndexes) }
+        guard let definitions = connection.definitions else { return }
         if definitions.isOutdated, self.holdsWriteLock, traits.contains(.writes) {
             try self.update(definitions, on: connection, beforeReindex: traits.contains(.rebuildsIndexes))
         }
@@ -50,11 +55,14 @@ extension StatementRunner {
         guard traits.isSuperset(of: [.isDefinition, .writes]) || self.running.replacement != nil else { return }
         let sql = statement.dumpedTable?.definition ?? statement.sql
         try definitions.checkModule(in: sql)
-        if !traits.contains(.isTemporary) { try definitions.willChangeSchema(with: sql) }
+        if !traits.contains(.isTemporary) { try definitions.willChangeSchema(with: sql, on: connection) }
     }
 
     /// Does the work for which a statement only stands, if it is such a statement.
     func work(for statement: Statement, on connection: Connection) throws(EngineError) {
+        if let check = self.indexCheck {
+            return try self.perform(on: connection) { () throws(EngineError) in try check.work(on: connection) }
+        }
         let traits = statement.traits
         guard !traits.isDisjoint(with: [.rebuildsIndexes, .defersReindex]) || statement.dumpedTable != nil else {
             return

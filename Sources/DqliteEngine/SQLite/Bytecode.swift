@@ -112,6 +112,32 @@ enum Bytecode {
         }.map { !$0 }
     }
 
+    /// Returns the root pages of the tables and indexes in `main` whose entries a program or its triggers read or
+    /// change, or `nil` if the program cannot be read.
+    ///
+    /// - Parameter program: An EXPLAIN with its parameters.
+    static func trees(usedBy program: Statement, on connection: Connection) -> Set<UInt32>? {
+        connection.authorizer.isOff = true
+        defer { connection.authorizer.isOff = false }
+        var (roots, opened): (Set<UInt32>, UInt32?) = ([], nil)
+        while case let result = connection.charged({ program.step() }), result != SQLITE_DONE {
+            guard result == SQLITE_ROW, let name = sqlite3_column_text(program.handle, 1) else { return nil }
+            let opcode = String(cString: name)
+            func operand(_ column: Int32) -> UInt32 { UInt32(clamping: sqlite3_column_int64(program.handle, column)) }
+            // For `count(*)`, SQLite opens the smallest complete index, and looks at no key.
+            if let root = opened.take(), opcode != "Count" { roots.insert(root) }
+            switch opcode {
+            // The operands are the cursor, the root, and the database. With SQLite's `OPFLAG_P2ISREG`, the statement
+            // has just created the tree.
+            case "OpenRead", "OpenWrite", "ReopenIdx":
+                if operand(4) == 0, operand(6) & 0x10 == 0 { opened = operand(3) }
+            case "Clear": if operand(3) == 0 { roots.insert(operand(2)) }
+            default: break
+            }
+        }
+        return roots
+    }
+
     /// Returns whether all instructions satisfy a condition, or `nil` if the program cannot be read.
     ///
     /// - Parameter satisfy: Receives the opcode, and a statement whose row describes the instruction.

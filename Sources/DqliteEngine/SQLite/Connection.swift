@@ -24,6 +24,8 @@ final class Connection {
     let progress: Progress
     /// The definitions of the application, or `nil` for the engine's own connections.
     let definitions: ConnectionDefinitions?
+    /// The indexes that statements may use, or `nil` before the first statement of a client.
+    var indexes: ConnectionIndexes?
     private let maximumValueSize: Int32
     private let memory = MemoryAccount()
     private let memoryLimits: (statement: Int, connection: Int)?

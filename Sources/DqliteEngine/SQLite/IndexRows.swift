@@ -3,7 +3,7 @@ internal import DqliteProtocol
 /// Compares the rows in an index with those in its table, without the keys that SQLite computes (rule 78).
 struct IndexRows {
     let table: String
-    private let database: PlainDatabase
+    private let database: any RowSource
     private let name: String
     /// The condition of a partial index.
     private let condition: String?
@@ -13,7 +13,7 @@ struct IndexRows {
     private let copied: [String]
     private let hasComputedKey: Bool
 
-    init(_ name: String, in database: PlainDatabase) throws(EngineError) {
+    init(_ name: String, in database: any RowSource) throws(EngineError) {
         let query = """
             SELECT t.name, i.sql FROM sqlite_schema AS i JOIN sqlite_schema AS t ON t.name = i.tbl_name COLLATE NOCASE
             WHERE t.type = 'table' AND i.type = 'index' AND i.name = \(name.quoted(with: "'"))
@@ -43,8 +43,8 @@ struct IndexRows {
     func hasRightCount() throws(EngineError) -> Bool {
         guard self.condition != nil else { return true }
         let name: String = self.name.quoted(with: "'")
-        let entries: Int = try self.database.number("SELECT sum(ncell) FROM dbstat('main') WHERE name = \(name)")
-        return try self.database.number(self.query("count(*)", self.withoutIndex)) == entries
+        let entries = try self.database.texts(of: "SELECT sum(ncell) FROM dbstat('main') WHERE name = \(name)")
+        return try self.database.texts(of: self.query("count(*)", self.withoutIndex)) == entries
     }
 
     /// Returns `true` if the index has computed keys, and agrees with its table in all other values.

@@ -57,8 +57,7 @@ package final class PlainDatabase {
 
     /// Returns the URI of a file. In a plain path, SQLite gives names such as `:memory:` another meaning.
     static func uri(_ path: String) -> String {
-        let escaped = path.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined()
-        return (path.utf8.first == UInt8(ascii: "/") ? "file:" : "file:./") + escaped
+        (path.utf8.first == UInt8(ascii: "/") ? "file:" : "file:./") + path.percentEncoded
     }
 
     /// Runs a statement, and calls `body` with the first value of each row.
@@ -94,4 +93,9 @@ package final class PlainDatabase {
             }
         return EngineError(code: UInt64(sqlite3_errcode(self.handle) & 0xff), quoting: message)
     }
+}
+
+extension String {
+    /// The text for a URI, with an escape for each byte.
+    var percentEncoded: String { self.utf8.map { ($0 < 16 ? "%0" : "%") + String($0, radix: 16) }.joined() }
 }

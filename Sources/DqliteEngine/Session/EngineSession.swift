@@ -10,7 +10,7 @@ internal import Synchronization
 /// This object passes events to a ``SessionStateMachine``, which decides when the ``StatementRunner`` continues, and on
 /// which thread.
 package final class EngineSession: Sendable {
-    private struct State: Sendable {
+    struct State: Sendable {
         var machine: Machine
         /// The time of the next alarm, or `nil` if none is set.
         var alarm: Instant?
@@ -44,7 +44,7 @@ package final class EngineSession: Sendable {
     private let connection: ObjectIdentifier?
     private let stopFlag: StopFlag
     private let resumes: ResumeCount
-    private let state: Mutex<State>
+    let state: Mutex<State>
     private let runner: StatementRunner
     /// Called when the session has closed.
     private let closed: @Sendable (EngineSession) -> Void
@@ -156,6 +156,16 @@ package final class EngineSession: Sendable {
             try Execution(
                 .execSQL, revision: 0, request: EncodedRequest(ExecSQLRequest(sql: "VACUUM")), encoding: .protobuf,
                 replacement: replacement, sink: sink)
+        }
+    }
+
+    /// Runs a step of a check. The session must be the check's own.
+    func run(_ sql: String, for check: IndexCheck, sink: any ResponseSink) {
+        if self.runner.indexCheck == nil { self.runner.indexCheck = check }
+        self.run(timeout: nil, sink, mayUseCaller: false) { () throws(EngineError) in
+            try Execution(
+                .execSQL, revision: 0, request: EncodedRequest(ExecSQLRequest(sql: sql)), encoding: .protobuf,
+                sink: sink)
         }
     }
 
@@ -561,6 +571,10 @@ extension EngineSession: Job {
                 }
             case .transfer: self.database.awaitTransfer(for: self, ticket)
             }
+            return nil
+        case .awaitsIndexes(let progress):
+            guard let ticket = self.change({ $0.awaitCommit(isDone: false) }) else { return .proceed(nil) }
+            self.database.awaitIndexes(after: progress, for: self, ticket)
             return nil
         case .finished(let response):
             self.change { $0.finish() }

@@ -116,7 +116,8 @@ extension Database {
         guard isCurrent || !self.needsRounds, let reader = self.takeReader() else { return nil }
         defer { self.returnReader(reader) }
         let connection = reader.connection
-        guard reader.connection.definitions?.isOutdated != true, let statement = find(reader), statement.traits.isEmpty,
+        guard connection.definitions?.isOutdated != true, let indexes = connection.indexes, indexes.areChecked,
+            let statement = find(reader), statement.traits.isEmpty,
             statement.isBrief, statement.hasSmallResult()
         else { return nil }
         connection.progress.stopFlag = Self.neverStops
@@ -127,8 +128,8 @@ extension Database {
         let result = connection.charged { run(reader, statement) }
         statement.reset()
         let scannedRows = statement.takeScannedRows()
-        // The snapshot was opened before this point (rule 28).
-        guard let result, isCurrent || self.leaseIsProof(in: term) else {
+        // The snapshot was opened before this point (rules 28 and 67).
+        guard let result, indexes.areChecked, isCurrent || self.holdsLease(in: term) else {
             if connection.progress.wasCutShort { statement.isLong = true }
             _ = connection.takeWait()
             return nil

@@ -22,4 +22,8 @@ package enum SessionEvent: Sendable {
     case lockWait(nanoseconds: Int64)
     /// A writer was refused, because more arrive than the database can run.
     case overload(database: String)
+    /// The engine's own session has rebuilt an index for this version of SQLite (rule 67).
+    case indexRebuilt(database: String, index: String)
+    /// That session cannot check or rebuild an index. The reason contains no value.
+    case indexUnusable(database: String, reason: String)
 }

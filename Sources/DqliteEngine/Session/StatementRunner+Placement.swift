@@ -47,7 +47,8 @@ extension StatementRunner {
     var isBriefInTransaction: Bool {
         guard let execution, case .ready = execution.stage, execution.run.view == .overlay, self.isInTransaction,
             execution.size <= Connection.maximumBriefValueSize, let connection = self.overlay?.connection,
-            connection.definitions?.allowsBriefWrites != false, let statement = execution.run.statement,
+            connection.definitions?.allowsBriefWrites != false, connection.indexes?.areChecked == true,
+            let statement = execution.run.statement,
             statement.isBrief, self.overlay?.keys.drops.hasLosses == false
         else { return false }
         // A trial reads the database in advance, so it must run only if the transaction already has its snapshot.

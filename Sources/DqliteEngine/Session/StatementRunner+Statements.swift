@@ -77,6 +77,7 @@ extension StatementRunner {
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
                 try self.prepareDefinitions(for: statement, on: connection)
+                if let end = try self.awaitIndexes(for: statement, on: connection) { return end }
                 try self.checkExistence(on: connection)
                 try self.prepareCopy(for: statement, on: connection)
                 if isInBatch { try self.beginInBatch(statement, on: connection) }
@@ -417,7 +418,11 @@ extension StatementRunner {
         connection.authorizer.isVacuuming = statement.traits.contains(.isVacuum)
         let isFirst = !execution.run.stream.hasStepped
         let end = connection.running { self.passRows(of: statement) }
-        if isFirst, !self.holdsWriteLock { try connection.definitions?.checkNewSnapshot() }
+        if isFirst, !self.holdsWriteLock {
+            try connection.definitions?.checkNewSnapshot()
+            // The check would replace SQLite's message.
+            if case .failed = end {} else { try self.checkIndexes(afterFirstStepOf: statement, on: connection) }
+        }
         if execution.run.stream.columnsHaveChanged { self.forget(statement) }
         switch end {
         case .statementEnded:

@@ -18,6 +18,16 @@ final class StatementRunner: @unchecked Sendable {
         /// Continue the operation in another place.
         case moves(SlicePlace)
         case waits(Wait)
+        /// Wait until the check of the indexes has got further than this. The statement has not run yet.
+        case awaitsIndexes(progress: UInt64)
+
+        /// Whether the operation continues only when a thread is free, or much later.
+        var givesUpThread: Bool {
+            switch self {
+            case .moves, .awaitsIndexes: true
+            case .finished, .paused, .waitsForWriteLock, .waits: false
+            }
+        }
     }
 
     /// The number of the session, by which the database knows it.
@@ -68,6 +78,8 @@ final class StatementRunner: @unchecked Sendable {
     var awaitsReplay = false
     var execution: Execution?
     var meter = Meter()
+    /// The check for which the engine has opened the session, or `nil` if a client has.
+    var indexCheck: IndexCheck?
 
     init(
         number: UInt64, database: Database, mode: DatabaseName.Mode, encoding: WireEncoding, isStateless: Bool,
@@ -195,7 +207,7 @@ final class StatementRunner: @unchecked Sendable {
         // Return the reader only now, because its statements were still in use until here.
         if execution.run.view == .overlay {
             self.returnReader()
-        } else if case .moves = end, !execution.run.stream.hasStepped {
+        } else if end.givesUpThread, !execution.run.stream.hasStepped {
             // Return the shared connection before waiting for a thread. The next thread finds the statement again.
             execution.run.statement = nil
             execution.stage = .compile

@@ -39,6 +39,14 @@ final class SessionLog: Sendable {
             self.log(.overload, .warning, "Refused a write, because the database is overloaded", about: database) {
                 ["dqlite.database": "\(database)"]
             }
+        case .indexRebuilt(let database, let index):
+            self.logger.warning(
+                "Rebuilt an index for this version of SQLite",
+                metadata: ["dqlite.database": "\(database)", "index": .stringConvertible(LogText(index))])
+        case .indexUnusable(let database, let reason):
+            self.logger.error(
+                "Statements that need an index fail",
+                metadata: ["dqlite.database": "\(database)", "error": "\(reason)"])
         }
     }
 

@@ -1,0 +1,227 @@
+internal import DqliteProtocol
+internal import DqliteRaft
+
+/// Compares the unchecked indexes of a database with their tables, and rebuilds those that differ (rule 67).
+///
+/// It runs on the leader, in its own session. Each step is a request, whose result counts only when the data that it
+/// has seen or written is committed. A comparison needs no write lock, because no statement changes these indexes.
+///
+/// @unchecked: the steps run one after the other, and the session synchronizes each with the next one.
+final class IndexCheck: AlarmTarget, @unchecked Sendable {
+    private enum Step {
+        case list
+        /// The indexes belong to one table.
+        case compare([ComputedIndex])
+        case rebuild(ComputedIndex)
+        /// Changes a page, so that an entry carries the new record.
+        case record
+
+        /// A statement that does nothing, but gets the write lock if the step needs it. Operators see the comment.
+        var sql: String {
+            switch self {
+            case .list, .compare: "/* check of indexes for this version of SQLite */ SELECT 1"
+            case .rebuild, .record: "/* rebuild of indexes for this version of SQLite */ REINDEX main.sqlite_master"
+            }
+        }
+    }
+
+    /// Stands for all indexes among the failures. No index has this root.
+    static let allIndexes: ComputedIndex.Root = 0
+    /// The number of problems after which SQLite's check of a table ends.
+    private static let maximumProblems = 100
+
+    private let database: Database
+    private let ledger: IndexLedger
+    private let era: UInt64
+    private var session: EngineSession?
+    private var step = Step.list
+    private var stepStart: Instant
+    /// The indexes without a verdict, and those that wait for their rebuild.
+    private var pending: [ComputedIndex] = []
+    /// The indexes that have to be compared again, because the problems of others have ended their comparison.
+    private var postponed: [ComputedIndex] = []
+    /// The findings of the current step.
+    private var found: (sound: IndexLedger.Roots, differing: IndexLedger.Roots) = ([], [])
+    private var needsRecord = false
+
+    init(of database: Database) {
+        self.database = database
+        self.ledger = database.definitions.indexes
+        self.era = self.ledger.verdicts.era
+        self.stepStart = database.parts.clock.now
+    }
+
+    func alarm(for _: UInt64?, now _: Instant) { self.database.indexCheckIsLong(self) }
+
+    func begin() {
+        do throws(EngineError) { self.session = try self.database.openSession() } catch {
+            return self.stepHasEnded(.failure(error))
+        }
+        self.run(.list)
+    }
+
+    private func run(_ step: Step) {
+        self.step = step
+        self.stepStart = self.database.parts.clock.now
+        self.found = ([], [])
+        self.session?.run(step.sql, for: self, sink: ReplacementSink { self.stepHasEnded($0) })
+    }
+
+    private func stepHasEnded(_ result: Result<Void, EngineError>) {
+        switch result {
+        case .success: self.acceptFindings()
+        case .failure(let error): self.fail(because: error)
+        }
+        if let step = self.nextStep() {
+            self.database.indexCheckHasProgressed()
+            return self.run(step)
+        }
+        self.session.take()?.close {}
+        self.database.indexCheckHasEnded()
+    }
+
+    private func nextStep() -> Step? {
+        let verdicts = self.ledger.verdicts
+        guard verdicts.era == self.era, self.database.isLeading else { return nil }
+        if self.pending.isEmpty { self.pending = exchange(&self.postponed, with: []) }
+        // A rebuild makes open snapshots useless for all later verdicts, so the comparisons come first.
+        let unknown = self.pending.filter { !verdicts.differing.contains($0.root) }
+        if let first = unknown.first { return .compare(unknown.filter { $0.table == first.table }) }
+        if let first = self.pending.first { return .rebuild(first) }
+        // A write would outdate the snapshot of a deferred transaction. The next entry carries the record anyway.
+        return exchange(&self.needsRecord, with: false) && !self.database.hasAdmittedTransaction ? .record : nil
+    }
+
+    // MARK: Steps
+
+    /// Does the work of the current step, in a slice of the session.
+    func work(on connection: Connection) throws(EngineError) {
+        switch self.step {
+        case .list:
+            let unchecked = try connection.indexes?.unchecked(on: connection) ?? []
+            let (failures, now) = (self.ledger.verdicts.failures, self.stepStart)
+            self.pending = try ComputedIndex.all(in: connection).filter { index in
+                unchecked.contains(index.root)
+                    && failures[index.root].map { $0.retry.map { $0 <= now } ?? false } ?? true
+            }
+            // The record can name an index that no longer exists, if the commit of its DROP could not read the schema.
+            self.found.sound = unchecked.subtracting(try ComputedIndex.roots(in: connection))
+        case .compare(let indexes): try self.compare(self.current(indexes, on: connection), on: connection)
+        case .rebuild(let index):
+            self.ledger.changeVerdicts { $0.hasRebuilt = true }
+            for index in try self.current([index], on: connection) {
+                try connection.texts(of: "REINDEX main.\(index.name.quoted())")
+            }
+            self.found.sound.insert(index.root)
+        case .record: try connection.raiseSchemaVersion()
+        }
+    }
+
+    /// Returns the indexes with their present names. Those that were dropped need no more work.
+    private func current(_ indexes: [ComputedIndex], on connection: Connection) throws(EngineError) -> [ComputedIndex] {
+        let current = try ComputedIndex.all(in: connection).filter { new in indexes.contains { $0.root == new.root } }
+        self.found.sound = Set(indexes.map(\.root)).subtracting(current.map(\.root))
+        return current
+    }
+
+    private func compare(_ indexes: [ComputedIndex], on connection: Connection) throws(EngineError) {
+        guard let table = indexes.first?.table else { return }
+        let indexes = indexes.filter { $0.table == table }
+        do throws(EngineError) {
+            try connection.execute("PRAGMA ignore_check_constraints = ON")
+            let problems = try connection.texts(of: "PRAGMA main.integrity_check(\(table.quoted()))").map { $0[0] }
+            // SQLite reports a failed read of a page as a problem.
+            if let code = connection.takeFailedRead() { throw connection.error(code) }
+            // A rebuild would destroy the evidence.
+            if problems.contains(where: { $0.hasPrefix("***") }) {
+                throw EngineError(code: FailureCode.corrupt, message: "its table fails PRAGMA integrity_check")
+            }
+            let named = indexes.filter { index in problems.contains { " \($0) ".contains(" \(index.name) ") } }
+            guard problems.count < Self.maximumProblems else {
+                self.found.differing = Set((named.isEmpty ? indexes : named).map(\.root))
+                return
+            }
+            self.found.differing = Set(named.map(\.root))
+            for index in indexes where !self.found.differing.contains(index.root) {
+                let isSound = try IndexRows(index.name, in: connection).hasRightCount()
+                if isSound { self.found.sound.insert(index.root) } else { self.found.differing.insert(index.root) }
+            }
+        } catch {
+            guard error.code == FailureCode.error else { throw error }
+            // Any expression of the table can cause this. A rebuild evaluates only those of its own index.
+            self.found.differing = Set(indexes.map(\.root)).subtracting(self.found.sound)
+        }
+    }
+
+    // MARK: Verdicts
+
+    private func acceptFindings() {
+        let (sound, differing) = self.found
+        self.ledger.changeVerdicts(of: self.era) { verdicts in
+            verdicts.sound.formUnion(sound)
+            if !verdicts.hasRebuilt { verdicts.alwaysSound.formUnion(sound) }
+            verdicts.differing = verdicts.differing.union(differing).subtracting(sound)
+            for root in sound.union([Self.allIndexes]) { verdicts.failures[root] = nil }
+        }
+        self.needsRecord = self.needsRecord || !sound.isEmpty
+        self.pending.removeAll { sound.contains($0.root) }
+        switch self.step {
+        case .compare(let indexes):
+            let open = indexes.filter { !sound.contains($0.root) && !differing.contains($0.root) }
+            self.pending.removeAll { index in open.contains { $0.root == index.root } }
+            self.postponed += open
+        case .rebuild(let index):
+            self.database.parts.events(.session(.indexRebuilt(database: self.database.name, index: index.name)))
+        case .list, .record: break
+        }
+    }
+
+    private func fail(because cause: EngineError) {
+        let indexes: [ComputedIndex]
+        switch self.step {
+        case .list:
+            self.pending = []
+            return self.refuse(Self.allIndexes, named: "an index", because: cause)
+        case .compare(let compared): indexes = compared
+        case .rebuild(let index): indexes = [index]
+        case .record: return
+        }
+        for index in indexes {
+            self.pending.removeAll { $0.root == index.root }
+            self.refuse(index.root, named: "the index \(index.name.debugDescription)", because: cause)
+        }
+    }
+
+    /// Lets the statements fail that need an index. The error names no value, because clients and the node log it.
+    private func refuse(_ root: ComputedIndex.Root, named name: String, because cause: EngineError) {
+        guard self.database.isLeading else { return }
+        let (now, code) = (self.database.parts.clock.now, cause.code & 0xff)
+        let start = "\(name) may not fit SQLite \(SQLiteVersion.running), and the leader cannot check or rebuild it: "
+        let reason = cause.mayQuote && !cause.awaitsDefinition ? ResultCode(Int32(code)).text : cause.message
+        var error = EngineError(code: cause.code, message: "\(start)\(reason); \(SQLiteVersion.advice)")
+        // A rebuild that fails again and again must leave the write lock to others most of the time.
+        var retry: Instant? = now + max(.seconds(1), (now - self.stepStart) * 10)
+        switch code {
+        case FailureCode.constraint:
+            // The statement itself has violated no constraint.
+            error.code = FailureCode.error
+            error.message =
+                "\(name) is UNIQUE, but SQLite \(SQLiteVersion.running) computes equal keys for several rows; drop "
+                + "it, correct the rows, and create it again; \(SQLiteVersion.advice)"
+            retry = nil
+        case FailureCode.error, FailureCode.full, FailureCode.corrupt, FailureCode.tooBig: break
+        default:
+            // Other codes would say something about the client's own request or session.
+            error.code = FailureCode.busy
+            retry = now + .seconds(1)
+        }
+        error.awaitsDefinition = error.code == FailureCode.error
+        var isNew = false
+        self.ledger.changeVerdicts(of: self.era) { verdicts in
+            isNew = verdicts.failures.updateValue((error, retry), forKey: root)?.error != error
+        }
+        // A transfer or a shutdown also ends a step.
+        guard isNew, error.code != FailureCode.busy else { return }
+        self.database.parts.events(.session(.indexUnusable(database: self.database.name, reason: error.message)))
+    }
+}
