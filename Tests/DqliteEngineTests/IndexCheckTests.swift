@@ -29,7 +29,8 @@ import Testing
         sqlite3_create_function(
             handle, "gate", 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, nil, { sqlite3_result_value($0, $2?[0]) }, nil, nil)
         let sql = """
-            CREATE TABLE item (id INTEGER PRIMARY KEY, net REAL, note, gross AS (round(net, 2))); CREATE TABLE other (a);
+            CREATE TABLE item (id INTEGER PRIMARY KEY, net REAL, note, gross AS (round(net, 2)));
+            CREATE TABLE other (a);
             WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 400)
             INSERT INTO item (id, net) SELECT i, i / 8.0 FROM n; \(schema);
             PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, ', 2)', ', 0)')
