@@ -221,7 +221,9 @@ import Testing
             try session.exec(sql)
             let index = LogIndex(UInt64(leader.log.now.entries.count))
             digests[index] = leader.engine.digests(at: index)
-            let file = try leader.dump("test").get()
+            // Unlike a dump, a snapshot has the content of the free pages.
+            var file: [UInt8] = []
+            try leader.engine.withSnapshot(of: DatabaseKey("test")) { try $0?.read { file += $0 } }
             let checksums = stride(from: 0, to: file.count, by: 4096).map { (offset: Int) -> UInt32 in
                 let number = UInt32(offset / 4096) + 1
                 return file[offset..<offset + 4096].withUnsafeBytes { PageChecksums.checksum(of: $0, number: number) }

@@ -67,8 +67,7 @@ struct RepairCluster {
         try await self.nodes.waitUntilEqual()
         for id in ids {
             for name in names {
-                let dump = try await #require(self.nodes.node(id)).dump(database: name)
-                let bytes = dump.withUnsafeReadableBytes { Data($0) }
+                let bytes = try await #require(self.nodes.node(id)).pages(of: name)
                 let file = URL(filePath: self.directory(id) + "/databases/" + name)
                 try await self.wait { (try? Data(contentsOf: file)) == bytes }
             }
