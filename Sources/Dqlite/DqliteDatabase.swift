@@ -278,8 +278,9 @@ public final class DqliteDatabase: Service {
             }
             self.readiness.fail(DqliteError(.clientIsShutDown, reason: "the database has stopped"))
         } catch {
-            // The full description contains SQL, but only that of the program's own migrations.
-            self.logger.critical("The database has failed", metadata: ["error": "\(String(reflecting: error))"])
+            self.logger.critical("The database has failed", metadata: ["error": "\(error)"])
+            // The SQL of a migration and the messages of SQLite can contain values.
+            self.logger.debug("The details of the failure", metadata: ["error": "\(String(reflecting: error))"])
             self.readiness.fail(error)
             throw error
         }

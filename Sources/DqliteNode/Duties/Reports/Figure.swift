@@ -78,7 +78,7 @@ struct Figure: Sendable {
             value: { $0.continuousBackup.map { Double($0.lagMilliseconds) / 1000 } }),
         Figure(
             label: "dqlite_node_continuous_backup_failed",
-            "1 if the leader cannot store changes in the continuous backup, or cannot delete old ones",
+            "1 if the leader cannot store changes in the continuous backup or delete old ones, or a follower sees none",
             value: { $0.continuousBackup.map { $0.error.isEmpty ? 0 : 1 } }),
         Figure(
             label: "dqlite_node_settings_checksum", "A checksum of the settings that should be equal on all members",
