@@ -36,8 +36,8 @@ extension Engine {
     /// How long a call may take, and still not notice a planned transfer or stop (rule 30).
     package static let grace = Duration.seconds(2)
 
-    /// Prepares a leadership transfer (rule 30). Stops admitting transactions, lets open ones end, rolls back those that
-    /// do not, and waits until everything that was committed on overlays is applied. After the transfer, call
+    /// Prepares a leadership transfer (rule 30). Stops admitting transactions, lets open ones end, rolls back the
+    /// others, and waits until everything that was committed on overlays is applied. After the transfer, call
     /// ``stepDown()``, or ``resumeWrites()`` if it failed. Do not call this on a thread of the engine.
     ///
     /// - Parameters:
@@ -93,7 +93,7 @@ extension Engine {
         }
     }
 
-    /// Does the same as ``pause(grace:atMost:)``, but does not wait. ``isIdle`` becomes `true` when all writes have ended.
+    /// Does the same as ``pause(grace:atMost:)``, but does not wait. ``isIdle`` shows when all writes have ended.
     package func beginPause() {
         for database in self.openDatabases {
             database.pause()

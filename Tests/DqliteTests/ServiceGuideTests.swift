@@ -28,6 +28,7 @@ struct ServiceGuideTests {
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             var configuration = DqliteConfiguration(dataDirectory: directory + "/data")
             configuration.callTimeout = .seconds(60)
+            configuration.node.address = .hostname("127.0.0.1", port: 0)
             let database = DqliteDatabase("main", configuration: configuration, logger: logger)
             let group = ServiceGroup(services: [database], logger: logger)
             async let running: Void = group.run()

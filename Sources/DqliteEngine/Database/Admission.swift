@@ -8,7 +8,7 @@ internal import Synchronization
 /// A client repeats a BEGIN or a single statement on the next leader, but nothing that follows it. So a transfer holds
 /// back whatever has not begun, and lets the rest finish (rule 30). Each session has at most one entry.
 struct Admission {
-    /// What may begin.
+    /// The kinds of work that may begin.
     enum Stage: Comparable {
         case open
         /// Only what takes the write lock at once, because the function of an open transaction may be waiting for it.
@@ -86,7 +86,10 @@ extension Database {
         for (session, ticket) in waiting { session?.transferEnded(ticket) }
     }
 
-    /// Returns `true` if a transaction that has begun without the write lock is open, and was used within `time`.
+    /// Whether a transaction that has begun without the write lock is still open.
+    var hasDeferredTransaction: Bool { self.state.withLock { $0.admission.open.values.contains(.deferredTransaction) } }
+
+    /// Returns `true` if such a transaction is open, and was used within `time`.
     func hasDeferredTransaction(usedWithin time: Duration) -> Bool {
         self.state.withLock { state in
             state.admission.open.compactMap { $0.value == .deferredTransaction ? state.sessions[$0.key] : nil }

@@ -89,7 +89,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         if let first = unknown.first { return .compare(unknown.filter { $0.table == first.table }) }
         if let first = self.pending.first { return .rebuild(first) }
         // A write would outdate the snapshot of a deferred transaction. The next entry carries the record anyway.
-        return exchange(&self.needsRecord, with: false) && !self.database.hasAdmittedTransaction ? .record : nil
+        return exchange(&self.needsRecord, with: false) && !self.database.hasDeferredTransaction ? .record : nil
     }
 
     // MARK: Steps

@@ -129,7 +129,7 @@ extension Database {
         statement.reset()
         let scannedRows = statement.takeScannedRows()
         // The snapshot was opened before this point (rules 28 and 67).
-        guard let result, indexes.areChecked, isCurrent || self.holdsLease(in: term) else {
+        guard let result, indexes.areChecked, isCurrent || self.leaseIsProof(in: term) else {
             if connection.progress.wasCutShort { statement.isLong = true }
             _ = connection.takeWait()
             return nil

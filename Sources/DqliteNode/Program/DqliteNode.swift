@@ -251,11 +251,11 @@ public final class DqliteNode: Service {
                 }
                 await self.serve(member, clients, at: bound, with: duties)
                 self.logger.info("Shutting down", metadata: ["dqlite.node": "\(id)"])
-                if member.state.current.failure == nil {
-                    if Task.isShuttingDownGracefully { await self.leaderWork.stop() }
-                    await member.changes.stepDown()
-                    if Task.isShuttingDownGracefully { await member.driver.leave() }
-                }
+                let isPlanned: Bool = Task.isShuttingDownGracefully && member.state.current.failure == nil
+                if isPlanned { await self.leaderWork.stop() }
+                let end: ContinuousClock.Instant = .now + self.configuration.timeouts.shutdown
+                if member.state.current.failure == nil { await member.finishTransactions(isPlanned: isPlanned) }
+                if isPlanned { await member.driver.leave() }
                 if let storage { await member.backup.checkAsFollower(in: storage) }
                 self.outage.begin(after: member)
                 self.member.withLock { $0 = nil }
@@ -265,7 +265,7 @@ public final class DqliteNode: Service {
                     if member.state.current.failure == nil {
                         group.addTask { await member.backup.status.storeChanges(within: .seconds(5)) }
                     }
-                    if let socket { await self.shutDown(socket, connections) }
+                    if let socket { await self.shutDown(socket, connections, of: member, by: end) }
                     group.cancelAll()
                 }
                 member.backup.status.change { $0.isEnding = true }

@@ -247,8 +247,8 @@ final class Member: Sendable {
             && self.start.configurations.last?.configuration.servers.count ?? 1 > 1
     }
 
-    /// Transfers the leadership before the member stops. In a planned stop, also waits for the transactions and snapshots
-    /// of its clients (rule 30).
+    /// Transfers the leadership before the member stops. In a planned stop, also waits for the transactions and
+    /// snapshots of its clients (rule 30).
     func finishTransactions(isPlanned: Bool) async {
         guard isPlanned, !Task.isCancelled else { return await self.changes.stepDown(grace: self.changes.shortGrace) }
         // Each of the two steps can take twice this time.

@@ -63,7 +63,9 @@ extension RaftCore {
     // MARK: Leadership transfer
 
     /// Starts a leadership transfer by letting the engine finish its transactions.
-    mutating func beginTransfer(to target: NodeID?, grace: Duration, _ done: @escaping Done) {
+    ///
+    /// - Parameter grace: The time for these, or `nil` for a short one, if this node cannot serve its clients well.
+    mutating func beginTransfer(to target: NodeID?, grace: Duration? = nil, _ done: @escaping Done) {
         guard self.raft.role == .leader else {
             return self.actions.done.append { done(.failure(.notLeader)) }
         }
@@ -77,13 +79,13 @@ extension RaftCore {
             return self.actions.done.append { done(.failure(EngineError(RaftError.invalidTransferTarget(target)))) }
         }
         self.transfer = Transfer(target: target, done: done)
-        self.actions.pausesWrites = grace
+        self.actions.pausesWrites = grace ?? self.settings.electionTimeout / 4
     }
 
     /// Ends a term in which this node is the leader. If no other voter takes over, the next call causes an election.
     mutating func end(_ term: Term) {
         guard self.raft.role == .leader, self.raft.term == term, self.transfer == nil else { return }
-        if self.endingTerm != term { self.beginTransfer(to: nil, grace: self.settings.electionTimeout / 4) { _ in } }
+        if self.endingTerm != term { self.beginTransfer(to: nil) { _ in } }
         self.endingTerm = term
         if self.transfer == nil { self.raft.resign() }
     }
