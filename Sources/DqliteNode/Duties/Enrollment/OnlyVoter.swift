@@ -29,16 +29,24 @@ final class OnlyVoter: Sendable {
         member.driver.setMayElectItself(false)
     }
 
-    /// Notes a message that only another voter of a newer configuration sends. A former member has an older term or an
-    /// older log, because this node has led since its removal.
+    /// Notes a message that shows a newer state of the cluster.
     func received(_ message: Message, from node: NodeID) {
-        guard self.isUndecided.load(ordering: .relaxed) else { return }
-        switch message {
-        case .appendEntries(let append) where append.term > self.term: break
-        case .requestVote(let request) where (request.lastLogTerm, request.lastLogIndex) > self.last: break
-        default: return
-        }
+        guard self.isUndecided.load(ordering: .relaxed), Self.showsGrowth(message, term: self.term, last: self.last)
+        else { return }
         self.witness.change { $0 = node }
+    }
+
+    /// Returns `true` if only a cluster with further voters sends such a message to a node with this term and log.
+    /// A former member has an older term or an older log, because the node has led since its removal.
+    static func showsGrowth(_ message: Message, term: Term, last: (term: Term, index: LogIndex)) -> Bool {
+        switch message {
+        case .appendEntries(let append): return append.term > term
+        case .requestVote(let request):
+            // A leader sends entries while it stores them, so a standby can have more after the leader's crash.
+            let mayBeVoter: Bool = request.report.isVoter || request.report.pulse == nil
+            return request.lastLogTerm > term || (mayBeVoter && (request.lastLogTerm, request.lastLogIndex) > last)
+        default: return false
+        }
     }
 
     /// Returns when the node may elect itself, or has received a configuration in which it is not the only voter.
