@@ -94,6 +94,7 @@ extension Raft {
             request.lastLogTerm < request.term
         else { return }
         if request.report.isVoter { self.wasAskedByVoter = true }
+        self.answerUnknownVoter(request)
         func response(_ granted: Bool, term: Term) -> Message {
             .requestVoteResult(
                 RequestVoteResult(term: term, granted: granted, preVote: request.preVote, directory: self.directory))

@@ -46,6 +46,9 @@ extension Raft {
     /// The number of pulses that the cluster skips when it is resumed: those of eight years. The sightings of absent
     /// voters belong to a history that was given up, and must not stop the cluster again when they return.
     private static let skippedPulses: UInt64 = 1 << 24
+    /// The number of terms that it skips. The absent voters may have reached terms that these have never seen, and
+    /// could then replace the resumed leader, or have other entries with the same term.
+    private static let skippedTerms: UInt64 = 1 << 16
 
     /// Whether this node may have forgotten votes or acknowledgments.
     var isInDoubt: Bool { self.lostState != nil || !self.hasWitness }
@@ -194,6 +197,7 @@ extension Raft {
         if let voter = present.filter({ $1.log == nil }).keys.min() { throw .undecided(voter) }
         self.rollCall.answers = present
         self.completeRollCall()
+        self.becomeFollower(term: Term(min(self.term.rawValue + Self.skippedTerms, Self.maximum)), leader: nil)
         // The next leader takes a pulse that it has seen.
         let goal = Sighting(
             node: self.id, directory: self.directory, pulse: self.highestPulse + Self.skippedPulses, term: .zero,

@@ -28,17 +28,34 @@ extension Raft {
     package mutating func askWitnesses() {
         self.checkInvariants()
         defer { self.checkInvariants() }
-        guard self.role == .follower, !self.storageHasFailed, self.term.rawValue < Self.maximum,
-            let lastTerm = self.log.term(at: self.log.durableIndex)
+        guard self.role == .follower, let question = self.question else { return }
+        self.wasAskedByVoter = false
+        for server in self.configuration.servers where server.id != self.id {
+            self.send(.requestVote(question), to: server.id)
+        }
+    }
+
+    /// Answers the pre-vote of a node that became a voter after this log ends. It may wait for a pre-vote of this node,
+    /// whose elections ask only the voters that it knows.
+    mutating func answerUnknownVoter(_ request: RequestVote) {
+        guard request.preVote, request.report.isVoter, !self.configuration.isVoter(request.candidate),
+            self.configurationIndex > .zero, self.role == .follower || self.role == .preCandidate,
+            self.leader == nil || self.leaderSilence > self.settings.electionTimeout, let question = self.question,
+            (request.lastLogTerm, request.lastLogIndex) > (question.lastLogTerm, question.lastLogIndex)
         else { return }
+        self.send(.requestVote(question), to: request.candidate)
+    }
+
+    /// A pre-vote that says where the durable log ends, or `nil` if this node cannot send one.
+    private var question: RequestVote? {
+        guard !self.storageHasFailed, self.term.rawValue < Self.maximum,
+            let lastTerm = self.log.term(at: self.log.durableIndex)
+        else { return nil }
         var request = RequestVote(
             term: Term(self.term.rawValue + 1), candidate: self.id, lastLogIndex: self.log.durableIndex,
             lastLogTerm: lastTerm, preVote: true)
         request.directory = self.directory
-        self.wasAskedByVoter = false
-        for server in self.configuration.servers where server.id != self.id {
-            self.send(.requestVote(request), to: server.id)
-        }
+        return request
     }
 
     /// Processes the sightings in a message. Call this before the message changes the term or the log.

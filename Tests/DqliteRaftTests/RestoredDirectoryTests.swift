@@ -184,6 +184,28 @@ import Testing
         try cluster.expectWorks(with: ["a", "b", "c", "d"])
     }
 
+    /// Node 4 replaces node 2 while node 3 is down, so the elections of node 3 do not ask it.
+    @Test func resumeWorksBesideVoterThatHasMissedChangeOfMembers() throws {
+        let cluster = try TestCluster.pulsing()
+        cluster.kill(3)
+        cluster.add(NodeID(4), TestStorage(nil))
+        let changes: [ConfigurationChange] = [
+            .add(NodeID(4), address: "node-4"), .assign(NodeID(4), .voter), .remove(NodeID(2)),
+        ]
+        for change in changes {
+            try cluster[1].raft.proposeConfiguration(change, term: cluster[1].raft.term)
+            cluster.pass(seconds: 2)
+        }
+        cluster.kill(2)
+        cluster.pass(seconds: 45)
+        try cluster.write("b")
+        cluster.kill(1, 4)
+        cluster.start(3, 4)
+        cluster.expectWait(of: 4, for: 1)
+        #expect(try cluster[4].raft.resume() == [NodeID(1)])
+        try cluster.expectWorks(with: ["a", "b"])
+    }
+
     @Test func resumeNeedsMajority() throws {
         let cluster = try Self.staggered()
         cluster.kill(3)
@@ -233,6 +255,27 @@ import Testing
         let cluster = try Self.restored(order)
         cluster.pass(seconds: 10)
         for id: UInt64 in 2...3 { try cluster[id].raft.resume() }
+        try cluster.write("c")
+        cluster.start(1)
+        cluster.pass(seconds: 10)
+        #expect(cluster[1].conflict != nil && cluster.words(1) == ["a", "b"])
+        cluster.kill(1)
+        try cluster.expectWorks(with: ["a", "c"])
+    }
+
+    @Test func absentVoterWithLaterTermsDoesNotStopResumedOnes() throws {
+        let cluster = try TestCluster.pulsing()
+        let copy = cluster[2].storage.copy()
+        cluster.stop(3)
+        try cluster.write("b")
+        for id: UInt64 in [1, 2, 1, 2] {
+            try cluster[id].raft.transferLeadership(to: NodeID(3 - id))
+            cluster.pass(seconds: 2)
+        }
+        cluster.kill(1, 2)
+        cluster.start(2, 3, from: [2: copy])
+        cluster.expectWait(of: 2, for: 1)
+        try cluster[2].raft.resume()
         try cluster.write("c")
         cluster.start(1)
         cluster.pass(seconds: 10)
