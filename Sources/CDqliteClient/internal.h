@@ -250,6 +250,8 @@ const char *dqlc_sql_first_token(const char *sql, size_t *size);
 const char *dqlc_sql_skip_statement(const char *sql);
 // Returns the position after the first part of a script. Each PRAGMA outside of the script's transactions is a part.
 const char *dqlc_sql_skip_part(const char *sql);
+// Returns whether `sql` would leave a setting, other than a hint, with another value than `pragmas` have given it.
+bool dqlc_sql_overrides(const char *sql, const char *pragmas);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
 // Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns the highest index of
 // a parameter, or -1 without memory.
@@ -563,6 +565,8 @@ int dqlc_leave_session(dqlite_client *client, int status);
 
 // Adds a PRAGMA to those that follow the setup in a new session. Returns false if it does not fit.
 bool dqlc_keep_pragma(dqlite_client *client, const char *text, size_t size);
+// Prevents a renewal if a failover has kept `sql` from changing one of these settings. Returns `status`, its result.
+int dqlc_note_missed_pragmas(dqlite_client *client, const char *sql, int status);
 void dqlc_forget_pragmas(dqlite_client *client);
 
 // MARK: counts.c

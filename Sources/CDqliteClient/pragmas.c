@@ -28,6 +28,15 @@ bool dqlc_keep_pragma(dqlite_client *client, const char *text, size_t size) {
     return true;
 }
 
+// A program may turn a check off for a few statements, and on again in its cleanup. If a failover keeps it from doing
+// that, a new session must not run without the check for good.
+int dqlc_note_missed_pragmas(dqlite_client *client, const char *sql, int status) {
+    if (status == DQLITE_CLIENT_OK || !client->renewal.pragmas) return status;
+    bool is_lost = dqlc_has_left_session(client) || status == DQLITE_CLIENT_TRANSACTION_ENDED;
+    if (is_lost && dqlc_sql_overrides(sql, client->renewal.pragmas)) client->renewal.holds_more = true;
+    return status;
+}
+
 void dqlc_forget_pragmas(dqlite_client *client) {
     free(client->renewal.pragmas);
     client->renewal.pragmas = NULL;

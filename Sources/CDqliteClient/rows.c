@@ -87,7 +87,7 @@ static int start(dqlite_client_stmt *stmt) {
     int status = dqlc_record_query(client, &request);
     if (status != DQLITE_CLIENT_OK) return status;
     status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
-    if (status != DQLITE_CLIENT_OK) return status;
+    if (status != DQLITE_CLIENT_OK) return dqlc_note_missed_pragmas(client, stmt->sql, status);
     // Only the last part has the counts. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.

@@ -149,11 +149,15 @@ static struct pragma read_pragma(const char *keyword) {
         name, *sign == '=' || *sign == '(' ? next_token(sign) : NULL, name != first && is_name(first, "temp")};
 }
 
+static bool is_hint(const char *name) {
+    static const char hints[][28] = {"busy_timeout", "cache_size", "automatic_index", "analysis_limit"};
+    return is_one_of(name, hints, sizeof hints / sizeof *hints);
+}
+
 // Every PRAGMA with a value counts as needed unless it is in these lists. They follow from what the PRAGMAs mean in
 // SQLite, and not from what a node allows, so a missing name can only cause DQLITE_CLIENT_SESSION_LOST.
 static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
     static const char on[][28] = {"on", "1", "true", "yes"};
-    static const char hints[][28] = {"busy_timeout", "cache_size", "automatic_index", "analysis_limit"};
     static const char harmless[][28] = {
         // These end with their call or transaction.
         "foreign_keys", "defer_foreign_keys", "defer_reindex", "writable_schema",
@@ -173,7 +177,7 @@ static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
         if (is_name(pragma.name, "foreign_keys") && !is_one_of(pragma.value, on, sizeof on / sizeof *on)) {
             traits->turns_keys_off = true;
         }
-        if (is_one_of(pragma.name, hints, sizeof hints / sizeof *hints)) {
+        if (is_hint(pragma.name)) {
             settings->has_hint = true;
         } else if (pragma.is_of_temp || !is_one_of(pragma.name, harmless, sizeof harmless / sizeof *harmless)) {
             settings->has_needed = true;
@@ -194,6 +198,38 @@ static void scan_pragma(const char *keyword, struct dqlc_settings *settings) {
     for (const char *token = keyword; *token && *token != ';'; token = next_token(token)) {
         settings->assignment_size = (size_t)(skip_token(token) - keyword);
     }
+}
+
+// Copies a token in lowercase, and without its quotes. No name or value of a setting is longer than `word`.
+static const char *copy_word(const char *token, char word[static 28]) {
+    size_t size = 0;
+    for (token += *token && strchr("'\"`[", *token); size < 27 && is_in_word((unsigned char)*token); token++) {
+        word[size++] = *token >= 'A' && *token <= 'Z' ? (char)(*token | 0x20) : *token;
+    }
+    word[size] = 0;
+    return word;
+}
+
+// Returns the value of the last PRAGMA that has this name and a value, or NULL.
+static const char *last_value(const char *sql, const char *name) {
+    const char *value = NULL;
+    for (sql = first_token(sql); *sql; sql = first_token(dqlc_sql_skip_statement(sql))) {
+        if (!is_word(sql, "pragma")) continue;
+        struct pragma pragma = read_pragma(sql);
+        if (pragma.value && is_name(pragma.name, name)) value = pragma.value;
+    }
+    return value;
+}
+
+bool dqlc_sql_overrides(const char *sql, const char *pragmas) {
+    for (const char *each = first_token(pragmas); *each; each = first_token(dqlc_sql_skip_statement(each))) {
+        char name[28], word[28];
+        struct pragma pragma = read_pragma(each);
+        if (is_hint(pragma.name) || last_value(each, copy_word(pragma.name, name)) != pragma.value) continue;
+        const char *value = last_value(sql, name);
+        if (value && !is_name(value, copy_word(pragma.value, word))) return true;
+    }
+    return false;
 }
 
 const char *dqlc_sql_skip_part(const char *sql) {

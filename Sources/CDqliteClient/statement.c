@@ -57,11 +57,11 @@ int dqlite_client_exec(dqlite_client *client, const char *sql) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     if (client->renewal.setup && !client->transaction.session && *dqlc_sql_skip_part(sql)) {
-        return execute_in_parts(client, sql);
+        return dqlc_note_missed_pragmas(client, sql, execute_in_parts(client, sql));
     }
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
-    return execute(client, &exec, traits);
+    return dqlc_note_missed_pragmas(client, sql, execute(client, &exec, traits));
 }
 
 int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error) {
@@ -93,7 +93,7 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
     exec.sql = stmt->sql;
     exec.n_parameters = stmt->parameter_count;
     exec.parameters = stmt->parameters;
-    return execute(stmt->client, &exec, stmt->traits);
+    return dqlc_note_missed_pragmas(stmt->client, stmt->sql, execute(stmt->client, &exec, stmt->traits));
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.
@@ -131,7 +131,7 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     int status = dqlc_enter(client);
     if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.settings, &count);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
-    if (status != DQLITE_CLIENT_OK) return status;
+    if (status != DQLITE_CLIENT_OK) return dqlc_note_missed_pragmas(client, sql, status);
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
     if (!stmt) return dqlc_fail_memory(&client->error);
     stmt->client = client;

@@ -304,6 +304,56 @@ class Sessions(NodeTest):
             connection.write(function, repeatable=True)
         self.assertEqual((runs, connection.execute(LIKE).fetchone()), ([(1,)], (0,)))
 
+    def test_a_check_does_not_stay_off_if_a_failover_fails_the_cleanup(self):
+        def unchecked(c):
+            c.execute("PRAGMA ignore_check_constraints = ON")
+            try:
+                c.execute(INSERT, [1])
+                self.link.cut()
+                c.execute(INSERT, [2])
+            finally:
+                cleanup("pragma main.IGNORE_CHECK_CONSTRAINTS('off')")
+
+        def ordinarily(function):
+            with connection:
+                function(connection)
+
+        connection = self.connect()
+        connection.execute("CREATE TABLE t (x CHECK (x > 0))")
+        for call, cleanup, is_cached in [
+            (ordinarily, connection.execute, False), (connection.write, connection.executescript, False),
+            (connection.write, connection.execute, True),
+        ]:
+            if is_cached:
+                cleanup("pragma main.IGNORE_CHECK_CONSTRAINTS('off')")
+            self.fails(dqlite.OperationalError, "not committed", call, unchecked)
+            self.fails(dqlite.SessionLostError, "not committed", connection.execute, INSERT, [-1])
+            connection.reset_session()
+        self.assertEqual(self.stored(), [])
+
+    def test_foreign_keys_do_not_stay_off_if_a_failover_ends_a_script(self):
+        connection = self.connect_with_table()
+        self.link.hold(b"'held'")
+        interrupt = threading.Thread(
+            target=lambda: (wait_until(lambda: self.link.held), connection.interrupt(), self.link.cut()))
+        interrupt.start()
+        script = "PRAGMA foreign_keys = OFF; SELECT 'held'; PRAGMA foreign_keys = ON"
+        self.assertRaises(dqlite.OperationalError, connection.executescript, script)
+        interrupt.join()
+        self.link.release()
+        self.assertRaises(dqlite.SessionLostError, connection.execute, "PRAGMA foreign_keys")
+
+    def test_other_pragmas_that_fail_in_a_failover_cost_no_session(self):
+        connection = self.connect_with_table()
+        connection.executescript(
+            "PRAGMA cache_size = 100; PRAGMA case_sensitive_like = OFF; PRAGMA case_sensitive_like = ON")
+        connection.execute(INSERT, [1])
+        self.link.cut()
+        for pragma in "cache_size = 200", "case_sensitive_like=on", "case_sensitive_like", "recursive_triggers = ON":
+            self.fails(dqlite.OperationalError, "not committed", connection.execute, f"PRAGMA {pragma}")
+        connection.rollback()
+        self.assertEqual(connection.execute(LIKE).fetchone(), (0,))
+
     def test_data_version_shows_a_commit_around_a_failover(self):
         connection, other = self.connect_with_table(), self.connect(isolation_level=None)
         for number in range(3):

@@ -233,7 +233,9 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // A new session also gets the settings of later PRAGMAs, up to 64 KiB of different ones, except for
 // defer_foreign_keys. Other changes after the setup prevent a renewal: TEMP objects and their rows, a PRAGMA that fails
 // after it has taken effect, and a setting in a batch, or in a script while a transaction is open. A statement outside
-// of a transaction counts as such a change if the client gets neither its response nor its receipt.
+// of a transaction counts as such a change if the client gets neither its response nor its receipt. So does a call
+// that fails in a failover, if it would have given one of those later settings another value, because that may have
+// been the program's cleanup. Settings for speed and waiting are exempt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
