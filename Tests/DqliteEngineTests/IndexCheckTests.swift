@@ -175,6 +175,46 @@ import Testing
         #expect(try TestSession.result(of: write).rowsAffected == 1)
     }
 
+    @Test func comparisonOutlastsTheTimeLimitOfClients() throws {
+        let isOpen = DispatchGroup()
+        let gate = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in
+            isOpen.wait()
+            call.finish(try call.argument(0))
+        }
+        let definitions = try Definitions([Definition("gate", version: 1, gate)], extensions: [])
+        let engine = try TestEngine { ($0.definitions, $0.maximumStatementDuration) = (definitions, .seconds(2)) }
+        try self.load("CREATE INDEX i ON item (gate(net))", into: engine, record: definitions.record)
+        let (reader, query) = (try engine.session(), "SELECT id FROM item WHERE gate(net) = 1")
+        isOpen.enter()
+        // The check begins during the first query, so only the second one ends after the check has passed the limit.
+        for _ in 1...2 { #expect(failure { try reader.query(query) }?.code == FailureCode.interrupted) }
+        isOpen.leave()
+        #expect(try reader.query(query).rows == [[.integer(8)]])
+    }
+
+    @Test func comparisonEndsAlthoughWritersCloseItsSnapshot() throws {
+        let starts = Mutex(0)
+        let reached = DispatchSemaphore(value: 0)
+        // Only the first pass over the table is slow.
+        let gate = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in
+            if case .real(0.125) = try call.argument(0) { starts.withLock { $0 += 1 } }
+            reached.signal()
+            if starts.withLock({ $0 == 1 }) { usleep(10_000) }
+            call.finish(try call.argument(0))
+        }
+        let definitions = try Definitions([Definition("gate", version: 1, gate)], extensions: [])
+        let engine = try TestEngine {
+            $0.definitions = definitions
+            ($0.checkpointPages, $0.softMemoryLimit, $0.hardMemoryLimit) = (64, 2 << 20, 8 << 20)
+        }
+        try self.load("CREATE INDEX i ON item (gate(net))", into: engine, record: definitions.record)
+        let (reader, writer) = (try engine.session(), try engine.session())
+        let read = try reader.startQuery("SELECT id FROM item WHERE gate(net) = 1")
+        reached.wait()
+        for _ in 1...150 { try writer.exec("INSERT INTO other VALUES (randomblob(100000))") }
+        #expect(try reader.rows(of: read).rows == [[.integer(8)]])
+    }
+
     @Test func snapshotFromBeforeTheRebuildCannotUseTheIndex() throws {
         let engine = try self.engine(Self.index)
         engine.log.change { $0.refusal = .noSpace("no space") }

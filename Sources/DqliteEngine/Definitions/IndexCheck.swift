@@ -5,13 +5,14 @@ internal import DqliteRaft
 ///
 /// It runs on the leader, in its own session. Each step is a request, whose result counts only when the data that it
 /// has seen or written is committed. A comparison needs no write lock, because no statement changes these indexes.
+/// Only if the writers to other tables cost it its snapshot, it is repeated with the lock.
 ///
 /// @unchecked: the steps run one after the other, and the session synchronizes each with the next one.
 final class IndexCheck: AlarmTarget, @unchecked Sendable {
     private enum Step {
         case list
         /// The indexes belong to one table.
-        case compare([ComputedIndex])
+        case compare([ComputedIndex], locks: Bool)
         case rebuild(ComputedIndex)
         /// Changes a page, so that an entry carries the new record.
         case record
@@ -19,7 +20,8 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         /// A statement that does nothing, but gets the write lock if the step needs it. Operators see the comment.
         var sql: String {
             switch self {
-            case .list, .compare: "/* check of indexes for this version of SQLite */ SELECT 1"
+            case .list, .compare(_, locks: false): "/* check of indexes for this version of SQLite */ SELECT 1"
+            case .compare: "/* check of indexes for this version of SQLite */ REINDEX main.sqlite_master"
             case .rebuild, .record: "/* rebuild of indexes for this version of SQLite */ REINDEX main.sqlite_master"
             }
         }
@@ -70,7 +72,12 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
     private func stepHasEnded(_ result: Result<Void, EngineError>) {
         switch result {
         case .success: self.acceptFindings()
-        case .failure(let error): self.fail(because: error)
+        case .failure(let error):
+            // While the writes continue, each further snapshot would be closed too.
+            if case .compare(let indexes, locks: false) = self.step, error.code == FailureCode.abortRollback {
+                return self.run(.compare(indexes, locks: true))
+            }
+            self.fail(because: error)
         }
         if let step = self.nextStep() {
             self.database.indexCheckHasProgressed()
@@ -86,7 +93,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         if self.pending.isEmpty { self.pending = exchange(&self.postponed, with: []) }
         // A rebuild makes open snapshots useless for all later verdicts, so the comparisons come first.
         let unknown = self.pending.filter { !verdicts.differing.contains($0.root) }
-        if let first = unknown.first { return .compare(unknown.filter { $0.table == first.table }) }
+        if let first = unknown.first { return .compare(unknown.filter { $0.table == first.table }, locks: false) }
         if let first = self.pending.first { return .rebuild(first) }
         // A write would outdate the snapshot of a deferred transaction. The next entry carries the record anyway.
         return exchange(&self.needsRecord, with: false) && !self.database.hasDeferredTransaction ? .record : nil
@@ -106,7 +113,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
             }
             // The record can name an index that no longer exists, if the commit of its DROP could not read the schema.
             self.found.sound = unchecked.subtracting(try ComputedIndex.roots(in: connection))
-        case .compare(let indexes): try self.compare(self.current(indexes, on: connection), on: connection)
+        case .compare(let indexes, _): try self.compare(self.current(indexes, on: connection), on: connection)
         case .rebuild(let index):
             self.ledger.changeVerdicts { $0.hasRebuilt = true }
             for index in try self.current([index], on: connection) {
@@ -166,7 +173,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         self.needsRecord = self.needsRecord || !sound.isEmpty
         self.pending.removeAll { sound.contains($0.root) }
         switch self.step {
-        case .compare(let indexes):
+        case .compare(let indexes, _):
             let open = indexes.filter { !sound.contains($0.root) && !differing.contains($0.root) }
             self.pending.removeAll { index in open.contains { $0.root == index.root } }
             self.postponed += open
@@ -182,7 +189,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         case .list:
             self.pending = []
             return self.refuse(Self.allIndexes, named: "an index", because: cause)
-        case .compare(let compared): indexes = compared
+        case .compare(let compared, _): indexes = compared
         case .rebuild(let index): indexes = [index]
         case .record: return
         }

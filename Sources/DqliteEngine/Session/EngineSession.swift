@@ -162,6 +162,10 @@ package final class EngineSession: Sendable {
     /// Runs a step of a check. The session must be the check's own.
     func run(_ sql: String, for check: IndexCheck, sink: any ResponseSink) {
         if self.runner.indexCheck == nil { self.runner.indexCheck = check }
+        // With the limits for clients, the indexes of a large table would never become usable.
+        let year = Duration.seconds(365 * 86_400)
+        self.state.withLock { $0.machine.limits.statementDuration = year }
+        self.state.withLock { $0.machine.limits.transactionDuration = year }
         self.run(timeout: nil, sink, mayUseCaller: false) { () throws(EngineError) in
             try Execution(
                 .execSQL, revision: 0, request: EncodedRequest(ExecSQLRequest(sql: sql)), encoding: .protobuf,

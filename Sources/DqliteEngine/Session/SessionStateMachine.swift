@@ -94,7 +94,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         var hasSnapshot: Bool
     }
 
-    private let limits: Limits
+    var limits: Limits
     private var state = State.idle(since: nil)
     private var transaction: Transaction?
     /// Why the session closes, or `nil` if it stays open.
