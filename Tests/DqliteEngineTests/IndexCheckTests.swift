@@ -297,6 +297,30 @@ import Testing
         #expect(try self.readLocally(Self.search, on: session) == Self.found)
     }
 
+    @Test func followerRefusesAClosureBeforeItStarts() throws {
+        let (leader, follower) = (try self.engine(Self.index), try TestEngine(leads: false))
+        func openSnapshot() throws -> [[Value]] {
+            let (session, sink) = (try follower.session(), CollectingSink())
+            var context = RequestContext()
+            (context.isCurrent, context.holdsSnapshot) = (true, true)
+            let request = try session.bytes(QuerySQLRequest(sql: "SELECT 1 WHERE 0"), revision: 1)
+            session.session.run(.querySQL, revision: 1, request: request, context: context, sink: sink)
+            return try session.rows(of: sink).rows
+        }
+        let imported = leader.log.now.entries
+        for (offset, entry) in imported.enumerated() { try follower.log.apply(entry, offset, to: follower.engine) }
+        #expect(failure { try openSnapshot() }?.code == FailureCode.notLeader)
+
+        let writer = try leader.session()
+        #expect(try writer.query(Self.search).rows == Self.found)
+        self.waitForCheck(of: leader)
+        try writer.exec("INSERT INTO other VALUES (1)")
+        for (offset, entry) in leader.log.now.entries.enumerated().dropFirst(imported.count) {
+            try follower.log.apply(entry, offset, to: follower.engine)
+        }
+        #expect(try openSnapshot().isEmpty)
+    }
+
     @Test func recordExistsOnlyWithAComputedIndex() throws {
         let engine = try TestEngine()
         let session = try engine.session()

@@ -97,6 +97,10 @@ extension StatementRunner {
         // The values of the parameters decide whether SQLite uses a partial index.
         var parameters = self.running.script.parameters
         _ = try? program.bind(&parameters, available: self.running.script.parameterCount)
-        return Bytecode.trees(usedBy: program, on: connection)?.intersection(roots) ?? roots
+        guard let used = Bytecode.trees(usedBy: program, on: connection) else { return roots }
+        // With a query of no table, a client opens the snapshot for a closure that cannot move to the leader once it
+        // has started, and that may need any index (rule 82).
+        if used.isEmpty, self.holdsSnapshot, !self.database.isLeading { return roots }
+        return used.intersection(roots)
     }
 }
