@@ -15,6 +15,8 @@ extension DqliteClient {
             let held: ReadFreshness =
                 repeatable ? freshness : try await lease.connection.openSnapshot(freshness, until: deadline)
             run = await lease.connection.readSnapshot(held, options, file, line, body)
+            // A member that lacks a function would also fail the next attempt of the program.
+            if !repeatable, run?.loss?.code == .notLeader { self.readers.pause() }
             if let loss = run?.loss { throw loss }
             return ()
         } then: { (_, onLeader) async throws -> Value in

@@ -38,6 +38,8 @@ extension DqliteClient {
                     }
                     guard repeatable else { throw DqliteError.conflict.at(file: file, line: line) }
                 case .failed(let error):
+                    // A member that lacks a function would also fail the next attempt of the program.
+                    if !repeatable, error.code == .notLeader { self.readers.pause() }
                     guard repeatable else { throw error.with(outcome: .notCommitted) }
                 case nil: break
                 }

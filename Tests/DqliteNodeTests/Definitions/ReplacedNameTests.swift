@@ -136,6 +136,26 @@ import Testing
         }
     }
 
+    @Test func readThatAFollowerHasFailedRunsOnTheLeaderNextTime() async throws {
+        try await DqliteTestCluster.withDatabases { cluster in
+            try await self.restart(cluster, 1, version: 1)
+            try await cluster.makeLeader(1)
+            let database = try cluster.database(2).reading(.local(maximumLag: .zero))
+            #expect(try await database.failure(of: Self.schema("lower(a)")) == "")
+            try await cluster.waitUntilEqual()
+            let query: DqliteQuery = "SELECT lower('AB')"
+            var text: String?
+            for _ in 0..<2 where text == nil {
+                do {
+                    text = try await database.read { try await $0.value(query, as: String.self) }
+                } catch let error as DqliteError {
+                    #expect(error.canBeRetried, "\(error)")
+                }
+            }
+            #expect(text == "A1")
+        }
+    }
+
     /// Like a name of a newer version, `soundex` is only in some libraries, such as Debian's.
     @Test(arguments: ["soundex(a)", "soundex(a, 1)"], [1, nil])
     func backupOfCommandLineIsImportedWithoutTheFunction(_ call: String, _ later: Int?) async throws {
