@@ -265,7 +265,7 @@ public final class DqliteNode: Service {
                     if member.state.current.failure == nil {
                         group.addTask { await member.backup.status.storeChanges(within: .seconds(5)) }
                     }
-                    if let socket { await self.shutDown(socket, connections, of: member, by: end) }
+                    await self.shutDown(socket, connections, of: member, by: end)
                     group.cancelAll()
                 }
                 member.backup.status.change { $0.isEnding = true }
@@ -337,8 +337,12 @@ public final class DqliteNode: Service {
     }
 
     private func shutDown(
-        _ socket: ListeningSocket, _ connections: Connections, of member: Member, by end: ContinuousClock.Instant
+        _ socket: ListeningSocket?, _ connections: Connections, of member: Member, by end: ContinuousClock.Instant
     ) async {
+        guard let socket else {
+            member.engines.engine?.refuseTransactions()
+            return
+        }
         let loop = socket.channel.eventLoop
         let limit = TimeAmount(max(.zero, end - .now))
         await socket.close()
