@@ -186,8 +186,8 @@ import Testing
         try self.load("CREATE INDEX i ON item (gate(net))", into: engine, record: definitions.record)
         let (reader, query) = (try engine.session(), "SELECT id FROM item WHERE gate(net) = 1")
         isOpen.enter()
-        // The check begins during the first query, so only the second one ends after the check has passed the limit.
-        for _ in 1...2 { #expect(failure { try reader.query(query) }?.code == FailureCode.interrupted) }
+        // The check begins during this query, and passes the limit before the query gives up.
+        #expect(failure { try reader.query(query, timeout: .seconds(3)) }?.code == FailureCode.interrupted)
         isOpen.leave()
         #expect(try reader.query(query).rows == [[.integer(8)]])
     }
