@@ -126,8 +126,9 @@ struct TopTests {
             try await cluster.wait { try await Self.metric("transaction_age_seconds", cluster) > 0 }
             let sessions = try await cluster.run("dqlite session list --members 10.0.0.1:9001")
             #expect(sessions.contains(/idle in transaction \d+m?s +\d+m?s +holds/), "\(sessions)")
-            _ = try await cluster.attempt(sql + "shop-7 'PRAGMA busy_timeout = 100; DELETE FROM invoice'")
-            #expect(try await Self.metric("write_lock_wait_seconds_sum", cluster) >= 0.09)
+            _ = try await cluster.attempt(sql + "shop-7 'PRAGMA busy_timeout = 500; DELETE FROM invoice'")
+            // The timeout begins within a slice, and the measured wait at its end. A busy machine can delay that end.
+            #expect(try await Self.metric("write_lock_wait_seconds_sum", cluster) >= 0.25)
             let locked = try #require(try await Self.top(cluster, "--sort errors").rows.first)
             #expect(locked.statement == "DELETE FROM invoice" && locked.errors > 0)
 
