@@ -16,7 +16,8 @@ import Testing
         of nodes: Int = 3, shutdown: Duration = .seconds(10),
         _ body: (DqliteTestCluster, [DqliteConnection], @escaping @Sendable () async -> Duration) async throws -> Void
     ) async throws {
-        try await DqliteTestCluster.with(nodes: nodes, configure: { $0.timeouts.shutdown = shutdown }) { cluster in
+        let configure: @Sendable (inout DqliteNodeConfiguration) -> Void = { $0.timeouts.shutdown = shutdown }
+        try await DqliteTestCluster.with(nodes: nodes, configure: configure) { cluster in
             let leader = try await cluster.leader()
             var connections: [DqliteConnection] = []
             for _ in 0..<3 {

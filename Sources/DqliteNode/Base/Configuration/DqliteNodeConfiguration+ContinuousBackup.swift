@@ -82,3 +82,7 @@ extension DqliteNodeConfiguration {
         public init() {}
     }
 }
+
+extension DqliteNodeConfiguration.ContinuousBackup {
+    var isEnabled: Bool { self.storage != nil || self.location != nil }
+}

@@ -31,8 +31,6 @@ enum BackupLocation: Equatable {
 }
 
 extension DqliteNodeConfiguration.ContinuousBackup {
-    var isEnabled: Bool { self.storage != nil || self.location != nil }
-
     /// The location for messages.
     package var place: String { self.location.map(BackupLocation.redacted) ?? "the program's storage" }
 
