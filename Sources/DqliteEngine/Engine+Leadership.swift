@@ -51,7 +51,7 @@ extension Engine {
     }
 
     /// Prepares a planned stop. Holds back new transactions, refuses new snapshots, and waits for the open ones as
-    /// ``pause(grace:atMost:)`` does. Call ``refuseTransactions()`` when the node accepts no more requests.
+    /// ``pause(grace:atMost:)`` does. Call ``refuseTransactions()`` when the node refuses new requests.
     package func prepareToStop(grace: Duration) {
         let end: Instant = .now + grace * 1.5
         self.parts.refusesSnapshots.withLock { $0 = true }

@@ -23,7 +23,7 @@ package struct DataReport: Hashable, Sendable {
     package var pulse: UInt64?
     /// Whether the sender is a voter in its own configuration, which may be newer than that of the receiver.
     package var isVoter = false
-    /// Whether the sender is about to stop, takes no more pulses, and asks the leader for two.
+    /// Whether the sender is about to stop, keeps its pulse, and asks the leader for two more.
     package var isStopping = false
     /// Whether the leader lets this follower stop, because the other voters have stored these pulses, or cannot.
     package var dismisses = false

@@ -132,7 +132,7 @@ extension Raft {
 
     /// Prepares a clean stop, which may happen once ``mayStop`` is `true`. Transfer the leadership first.
     ///
-    /// The node takes no more pulses, and watches the others store two. Any copy of their directories then either has
+    /// The node keeps its pulse, and watches the others store two more. Any copy of their directories then either has
     /// too high a pulse for this node to be its witness, or is older than this node's sighting.
     package mutating func prepareToStop() {
         self.checkInvariants()

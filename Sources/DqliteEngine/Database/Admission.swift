@@ -14,7 +14,7 @@ struct Admission {
         /// Only what takes the write lock at once, because the function of an open transaction may be waiting for it.
         case writers
         case closed
-        /// The node accepts no more requests. A single statement may still run, but a transaction could never commit.
+        /// The node refuses new requests. A single statement may still run, but a transaction could never commit.
         case ended
     }
 

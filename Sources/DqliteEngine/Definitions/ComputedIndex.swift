@@ -30,7 +30,7 @@ struct ComputedIndex {
 
     /// Returns `false` if a statement certainly creates no such index.
     static func mayBeCreated(by sql: String) -> Bool {
-        Self.reading(sql) { sql in SQLTokens(sql).contains { $0.isWord("INDEX", in: sql) } }
+        SQLText.withBytes(of: sql) { sql in SQLTokens(sql).contains { $0.isWord("INDEX", in: sql) } }
             || Self.hasGeneratedColumn(sql)
     }
 
@@ -48,7 +48,7 @@ struct ComputedIndex {
     }
 
     private static func hasGeneratedColumn(_ table: String) -> Bool {
-        Self.reading(table) { sql in
+        SQLText.withBytes(of: table) { sql in
             var followsAs = false
             return SQLTokens(sql).contains { token in
                 exchange(&followsAs, with: token.isWord("AS", in: sql)) && token.isSymbol("(", in: sql)
@@ -58,7 +58,7 @@ struct ComputedIndex {
 
     /// Returns `true` if the SQL of an index has more than a list of columns with their collations and directions.
     private static func hasExpression(_ index: String) -> Bool {
-        Self.reading(index) { sql in
+        SQLText.withBytes(of: index) { sql in
             var expectsName = true
             for token in SQLTokens(sql).lazy.drop(while: { !$0.isSymbol("(", in: sql) }).dropFirst() {
                 if exchange(&expectsName, with: false) {
@@ -71,10 +71,5 @@ struct ComputedIndex {
             }
             return false
         }
-    }
-
-    private static func reading(_ sql: String, _ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
-        var sql = sql
-        return sql.withUTF8 { body(UnsafeRawBufferPointer($0)) }
     }
 }

@@ -124,7 +124,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         }
     }
 
-    /// Returns the indexes with their present names. Those that were dropped need no more work.
+    /// Returns the indexes with their present names. It counts the dropped ones as sound.
     private func current(_ indexes: [ComputedIndex], on connection: Connection) throws(EngineError) -> [ComputedIndex] {
         let current = try ComputedIndex.all(in: connection).filter { new in indexes.contains { $0.root == new.root } }
         self.found.sound = Set(indexes.map(\.root)).subtracting(current.map(\.root))

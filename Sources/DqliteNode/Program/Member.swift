@@ -250,7 +250,7 @@ final class Member: Sendable {
     /// Transfers the leadership before the member stops. In a planned stop, also waits for the transactions and
     /// snapshots of its clients (rule 30).
     func finishTransactions(isPlanned: Bool) async {
-        guard isPlanned, !Task.isCancelled else { return await self.changes.stepDown(grace: self.changes.shortGrace) }
+        guard isPlanned, !Task.isCancelled else { return await self.changes.stepDown(grace: nil) }
         // Each of the two steps can take twice this time.
         let grace: Duration = min(Engine.grace, self.configuration.timeouts.shutdown / 4)
         await self.changes.stepDown(grace: grace)

@@ -16,9 +16,6 @@ struct MemberChanges: Sendable {
     let work: LeaderWork
     let backup: Watchers<BackupStatus>
 
-    /// The time for open transactions if the transfer is urgent, because clients wait for another leader.
-    var shortGrace: Duration { self.consensus.electionTimeout / 4 }
-
     /// Makes a change that a client has requested.
     func make(_ change: ClusterChange) async throws(EngineError) {
         switch change {
@@ -60,7 +57,7 @@ struct MemberChanges: Sendable {
     }
 
     /// Transfers leadership to another voter, or to the one with the most complete log if `target` is `nil`.
-    func transferLeadership(to target: NodeID? = nil, grace: Duration = Engine.grace) async throws(EngineError) {
+    func transferLeadership(to target: NodeID? = nil, grace: Duration? = Engine.grace) async throws(EngineError) {
         await self.backup.storeChanges(within: .seconds(2))
         let result = await self.work.pausing { () -> Result<Void, EngineError> in
             await withCheckedContinuation { continuation in
@@ -71,7 +68,7 @@ struct MemberChanges: Sendable {
     }
 
     /// Transfers leadership before a leader stops, so that clients learn the outcome of their writes.
-    func stepDown(grace: Duration) async {
+    func stepDown(grace: Duration?) async {
         guard self.member.driver.view.role == .leader, !self.member.isAlone else { return }
         do throws(EngineError) {
             try await self.waitUntilApplied(by: nil)

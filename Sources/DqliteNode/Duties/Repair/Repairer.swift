@@ -139,7 +139,7 @@ final class Repairer: Sendable {
                 continue
             }
             // Each attempt pauses the writes to all databases, so wait before the next one.
-            try? await changes.transferLeadership(to: NodeID(successor.serverID), grace: changes.shortGrace)
+            try? await changes.transferLeadership(to: NodeID(successor.serverID), grace: nil)
             try await self.member.state.wait(until: { !$0.hasDamagedDatabases }, atMost: .seconds(4))
         }
     }

@@ -18,8 +18,8 @@ package struct ClusterView: Hashable, Sendable {
 package enum ClusterChange: Hashable, Sendable {
     case member(ConfigurationChange)
     /// Transfers leadership to a voter, or to the one with the most complete log if the ID is `nil`. Open
-    /// transactions get the time `grace`; see ``Engine/pause(grace:atMost:)``.
-    case transfer(NodeID?, grace: Duration = Engine.grace)
+    /// transactions get the time `grace`, or a short one if it is `nil`; see ``Engine/pause(grace:atMost:)``.
+    case transfer(NodeID?, grace: Duration? = Engine.grace)
 }
 
 /// The part of the cluster's management that client connections use. Tests replace it.
