@@ -83,7 +83,7 @@ package final class RaftDriver: Replicator {
         self.logger = logger
         self.clock = clock
         self.engines = engines
-        self.rounds = SharedRounds(limit: settings.raft.maximumWaitingReads)
+        self.rounds = SharedRounds(limit: settings.raft.maximumWaitingReads, transport: transport)
         let inbox = DriverInbox()
         self.inbox = inbox
         var randomness = randomness
@@ -152,6 +152,7 @@ package final class RaftDriver: Replicator {
             // The log finishes this save before it closes.
             if let state = core.raft.lastWitnessState() { self.log.save(state) { _ in } }
         }
+        self.rounds.stop()
         self.threads.join()
         self.applier.stop()
     }

@@ -12,11 +12,14 @@ package protocol RaftTransport: Sendable {
     func failure(of node: NodeID) -> String?
     /// Sets the closure to call after each failed attempt to connect to a node.
     func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void)
+    /// Runs a closure on the thread that sends the messages, after the events that this thread has already received.
+    func onSendingThread(_ body: @escaping @Sendable () -> Void)
 }
 
 extension RaftTransport {
     package func failure(of node: NodeID) -> String? { nil }
     package func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void) {}
+    package func onSendingThread(_ body: @escaping @Sendable () -> Void) { body() }
 
     /// Opens the connections to and from a node. Its response is ignored, because no pending request has the context 0.
     func greet(_ node: NodeID) { self.send(.request(context: 0), to: node) }

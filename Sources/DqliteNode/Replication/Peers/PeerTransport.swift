@@ -98,6 +98,8 @@ package final class PeerTransport: RaftTransport {
 
     package func send(_ message: ReadIndexMessage, to node: NodeID) { self.link(to: node)?.send(message) }
 
+    package func onSendingThread(_ body: @escaping @Sendable () -> Void) { self.group.next().execute(body) }
+
     package func update(_ configuration: Configuration) {
         self.greeter.update(configuration)
         self.state.withLock { state in

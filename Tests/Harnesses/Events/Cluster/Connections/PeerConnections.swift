@@ -265,4 +265,10 @@ extension PeerConnections: RaftTransport {
         self.hasWork = true
         self.transport.send(message, to: peer)
     }
+
+    func onSendingThread(_ body: @escaping @Sendable () -> Void) {
+        guard self.node.isAlive, self.cluster.plan.usesConnections else { return body() }
+        self.hasWork = true
+        self.transport.onSendingThread(body)
+    }
 }

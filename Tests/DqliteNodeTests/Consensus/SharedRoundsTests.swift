@@ -1,0 +1,72 @@
+import DqliteRaft
+import Synchronization
+import TestTraits
+import Testing
+
+@testable import DqliteNode
+
+/// A read counts only a round that began after it (rule 28), and each read gets exactly one result.
+@Suite(.exclusive) struct SharedRoundsTests {
+    /// Lets a test decide when the sending thread runs, and when a round ends.
+    private final class Network: RaftTransport {
+        let scheduled = Mutex<[@Sendable () -> Void]>([])
+        let rounds = Mutex<[SharedRounds.Done]>([])
+        let results = Mutex<[String]>([])
+
+        func send(_ envelopes: [Envelope]) {}
+        func update(_ configuration: Configuration) {}
+        func send(_ message: ReadIndexMessage, to node: NodeID) {}
+        func onSendingThread(_ body: @escaping @Sendable () -> Void) { self.scheduled.withLock { $0.append(body) } }
+
+        func read(_ name: String, in shared: SharedRounds) {
+            shared.confirm { isConfirmed in
+                self.results.withLock { $0.append("\(name) \(isConfirmed)") }
+            } beginRound: { done in
+                self.rounds.withLock { $0.append(done) }
+            }
+        }
+
+        func runSendingThread() { for body in self.scheduled.withLock({ exchange(&$0, with: []) }) { body() } }
+
+        /// Ends the rounds that have begun, and returns the results since the last call.
+        func endRounds(_ isConfirmed: Bool) -> [String] {
+            for done in self.rounds.withLock({ exchange(&$0, with: []) }) { done(isConfirmed) }
+            return self.results.withLock { exchange(&$0, with: []) }
+        }
+    }
+
+    private let network = Network()
+
+    @Test(arguments: [true, false]) func readsShareTheFirstRoundThatBeginsAfterThem(isConfirmed: Bool) {
+        let shared = SharedRounds(limit: 8, transport: self.network)
+        self.network.read("a", in: shared)
+        self.network.read("b", in: shared)
+        self.network.runSendingThread()
+        self.network.read("c", in: shared)
+        self.network.runSendingThread()
+        #expect(self.network.rounds.withLock { $0.count } == 1)
+        #expect(self.network.endRounds(isConfirmed) == ["a \(isConfirmed)", "b \(isConfirmed)"])
+
+        self.network.read("d", in: shared)
+        self.network.runSendingThread()
+        #expect(self.network.endRounds(true) == ["c true", "d true"])
+        #expect(self.network.scheduled.withLock { $0.isEmpty })
+    }
+
+    @Test func readsAboveTheLimitFail() {
+        let shared = SharedRounds(limit: 2, transport: self.network)
+        for name in ["a", "b", "c"] { self.network.read(name, in: shared) }
+        self.network.runSendingThread()
+        #expect(self.network.endRounds(true) == ["c false", "a true", "b true"])
+    }
+
+    @Test func stopFailsEachReadOnce() {
+        let shared = SharedRounds(limit: 8, transport: self.network)
+        self.network.read("running", in: shared)
+        self.network.runSendingThread()
+        self.network.read("waiting", in: shared)
+        shared.stop()
+        self.network.read("late", in: shared)
+        #expect(self.network.endRounds(true) == ["running false", "waiting false", "late false"])
+    }
+}
