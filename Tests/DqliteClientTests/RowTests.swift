@@ -82,6 +82,27 @@ func decodingError(_ body: () throws(DqliteDecodingError) -> Void) -> DqliteDeco
         }
     }
 
+    @Test(arguments: bothEncodings + [nil])
+    func iteratorReturnsTheCellsOfTheSubscript(_ encoding: WireEncoding?) async throws {
+        let response = RowsResponse(columns: Self.names, values: Self.all + Self.all.reversed())
+        let rows =
+            if let encoding { try rows(response, in: encoding) } else {
+                try await DqliteRowSequence(localRows(response)).collect()
+            }
+        for row in rows {
+            let expected = try row.indices.map { try row[$0].decode(DqliteValue.self) }
+            #expect(try row.map { try $0.decode(DqliteValue.self) } == expected)
+            #expect(try Array(row).map { try $0.decode(DqliteValue.self) } == expected)
+            var cells = row.makeIterator()
+            #expect(cells.next()?.columnIndex == 0)
+            // A copy has its own position.
+            #expect(IteratorSequence(cells).map(\.columnIndex) == Array(1..<8))
+            #expect(cells.next()?.columnName == "r")
+            while cells.next() != nil {}
+            #expect(cells.next() == nil)
+        }
+    }
+
     @Test func rowCanHaveManyColumns() throws {
         let names = (0..<35).map { "c\($0)" }
         let values = (0..<70).map { $0 % 3 == 0 ? Value.null : .integer(Int64($0)) }

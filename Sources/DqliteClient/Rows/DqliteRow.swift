@@ -69,6 +69,7 @@ extension DqliteRow: RandomAccessCollection {
     public var endIndex: Int { self.memory.columnCount }
 
     /// The cell in the column with the given index. Finding it takes linear time, because cells have different sizes.
+    /// To read all cells of a wide row, iterate over the row.
     ///
     /// If there is no such column, the cell contains NULL, and decoding it throws.
     public subscript(position: Int) -> DqliteCell {
@@ -78,5 +79,29 @@ extension DqliteRow: RandomAccessCollection {
         var walker = RowWalker(self)
         for _ in 0..<position { _ = walker.next() }
         return walker.next()
+    }
+
+    /// Returns the cells of a row in order, each in constant time.
+    public struct Iterator: IteratorProtocol, Sendable {
+        // This is safe because the walker only reads the memory of the row, which it keeps alive.
+        nonisolated(unsafe) fileprivate var walker: RowWalker
+
+        /// Returns the next cell, or `nil` after the last one.
+        public mutating func next() -> DqliteCell? {
+            self.walker.column < self.walker.columnCount ? self.walker.next() : nil
+        }
+    }
+
+    /// Returns an iterator over the cells.
+    public func makeIterator() -> Iterator { Iterator(walker: RowWalker(self)) }
+
+    /// Returns the results of calling `transform` with each cell, in linear time.
+    @inlinable
+    public func map<Value, Failure>(_ transform: (DqliteCell) throws(Failure) -> Value) throws(Failure) -> [Value] {
+        // The method of `Collection` would use the subscript.
+        var values: [Value] = []
+        values.reserveCapacity(self.count)
+        for cell in self { values.append(try transform(cell)) }
+        return values
     }
 }
