@@ -24,7 +24,7 @@ extension Terminal {
             for row in cells {
                 for index in 0..<(columns.map { row[$0].count }.max() ?? 0) {
                     let parts = columns.map { index < row[$0].count ? row[$0][index] : "" }
-                    text += self.line(parts, widths: columns.map { widths[$0] })
+                    text += TextTable([parts]).lines(widths: columns.map { widths[$0] })
                 }
             }
             return text

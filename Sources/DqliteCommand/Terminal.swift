@@ -13,50 +13,31 @@ enum Terminal {
 
     /// Returns the text with escapes, such as `\n` and `\x1b`, instead of the characters that control a terminal.
     static func safe(_ text: String) -> String {
-        guard text.unicodeScalars.contains(where: self.isControl) else { return text }
-        var result = ""
-        for scalar in text.unicodeScalars {
-            let digits = String(scalar.value, radix: 16)
-            switch scalar {
-            case "\t": result += "\\t"
-            case "\n": result += "\\n"
-            case "\r": result += "\\r"
-            case _ where !self.isControl(scalar): result.unicodeScalars.append(scalar)
-            case _ where scalar.isASCII: result += (digits.count == 1 ? "\\x0" : "\\x") + digits
-            default: result += "\\u{\(digits)}"
-            }
+        String(decoding: Escapes.safe.applied(to: Array(text.utf8)), as: UTF8.self)
+    }
+
+    /// Returns the escape of a character, or `nil` if it does not control a terminal.
+    static func escape(_ scalar: Unicode.Scalar) -> String? {
+        let digits = String(scalar.value, radix: 16)
+        switch scalar {
+        case "\t": return #"\t"#
+        case "\n": return #"\n"#
+        case "\r": return #"\r"#
+        case _ where !self.isControl(scalar): return nil
+        case _ where scalar.isASCII: return (digits.count == 1 ? #"\x0"# : #"\x"#) + digits
+        default: return #"\u{\#(digits)}"#
         }
-        return result
+    }
+
+    /// Does the same for a string of JSON.
+    static func escapeInJSON(_ scalar: Unicode.Scalar) -> String? {
+        self.isControl(scalar) ? #"\u"# + String(scalar.value + 0x10000, radix: 16).dropFirst() : nil
     }
 
     /// Returns the header and the rows in aligned columns, with a line break after each. It makes all cells safe.
     static func table(_ header: [String], _ rows: [[String]]) -> String {
-        let lines = ([header] + rows).map { $0.map(self.safe) }
-        let widths = self.widths(of: lines)
-        return lines.map { self.line($0, widths: widths) }.joined()
-    }
-
-    /// Returns the width of the widest cell in each column.
-    static func widths(of rows: [[String]]) -> [Int] {
-        var widths = [Int](repeating: 0, count: rows.map(\.count).max() ?? 0)
-        for row in rows {
-            for (column, cell) in row.enumerated() { widths[column] = max(widths[column], self.width(of: cell)) }
-        }
-        return widths
-    }
-
-    /// Returns one line of a table. A cell that is wider than its column moves the following cells.
-    static func line(_ cells: [String], widths: [Int]) -> String {
-        var line = ""
-        var padding = 0
-        for (cell, width) in zip(cells, widths) {
-            if !cell.isEmpty {
-                line += String(repeating: " ", count: padding) + cell
-                padding = 0
-            }
-            padding += max(0, width - self.width(of: cell)) + 2
-        }
-        return line + "\n"
+        let table = TextTable(([header] + rows).map { $0.map(self.safe) })
+        return table.lines(widths: table.widths)
     }
 
     /// Returns `true` for control characters, and for characters that reorder or break a line.
@@ -69,18 +50,47 @@ enum Terminal {
 
     /// Returns the number of columns that the text occupies. Unlike `wcwidth`, this does not depend on the locale.
     static func width(of text: String) -> Int {
-        if text.utf8.allSatisfy({ $0 < 0x80 }) { return text.utf8.count }
-        return text.reduce(0) { width, character in
-            guard let first = character.unicodeScalars.first else { return width }
-            switch first.value {
-            // The scripts of East Asia, and full-width forms.
-            case 0x1100...0x115f, 0x2e80...0xa4cf, 0xac00...0xd7a3, 0xf900...0xfaff, 0xfe30...0xfe6f, 0xff01...0xff60,
-                0xffe0...0xffe6, 0x20000...0x3fffd:
-                return width + 2
-            default:
-                if first.properties.isEmojiPresentation { return width + 2 }
-                return first.properties.isDefaultIgnorableCodePoint ? width : width + 1
+        var text = text
+        return text.withUTF8(self.width(ofUTF8:))
+    }
+
+    static func width(ofUTF8 text: Bytes) -> Int {
+        if text.isASCII { return text.count }
+        var (width, index) = (0, 0)
+        while index < text.count {
+            guard let scalar = Unicode.Scalar(at: index, in: text), self.standsAlone(scalar) else {
+                // Finding the ends of characters, and their properties, takes far longer.
+                return String(decoding: text, as: UTF8.self).reduce(0) { $0 + self.width(ofCharacter: $1) }
             }
+            width += self.isWide(scalar) ? 2 : 1
+            index += UTF8.width(scalar)
         }
+        return width
+    }
+
+    /// Returns `true` for common letters and signs that are visible, are no emoji, and do not combine with each other.
+    private static func standsAlone(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0x20...0x7e, 0xa0...0xac, 0xae...0x2ff, 0x370...0x482, 0x2010...0x2027, 0x20a0...0x20bf, 0x3000...0x3029,
+            0x3041...0x3096, 0x30a0...0x30ff, 0x4e00...0x9fff, 0xac00...0xd7a3:
+            true
+        default: false
+        }
+    }
+
+    /// Returns `true` for the scripts of East Asia, and for full-width forms.
+    private static func isWide(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0x1100...0x115f, 0x2e80...0xa4cf, 0xac00...0xd7a3, 0xf900...0xfaff, 0xfe30...0xfe6f, 0xff01...0xff60,
+            0xffe0...0xffe6, 0x20000...0x3fffd:
+            true
+        default: false
+        }
+    }
+
+    private static func width(ofCharacter character: Character) -> Int {
+        guard let first = character.unicodeScalars.first else { return 0 }
+        if self.isWide(first) || first.properties.isEmojiPresentation { return 2 }
+        return first.properties.isDefaultIgnorableCodePoint ? 0 : 1
     }
 }

@@ -133,7 +133,7 @@ struct CSVParser {
 
     private mutating func endCell(endsRow: Bool) throws(ScriptFailure) {
         var isQuoted: Bool = self.place == .afterQuote || self.place == .afterQuoteAndSpace
-        if self.removesMarks, self.cell.first == FormulaMark.byte, FormulaMark.isNeeded(by: self.cell) {
+        if self.removesMarks, self.cell.first == FormulaMark.byte, self.cell.withBytes(from: 0, FormulaMark.isNeeded) {
             self.cell.removeFirst()
             self.row.marks += 1
             isQuoted = true

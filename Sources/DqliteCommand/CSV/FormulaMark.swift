@@ -3,13 +3,20 @@
 /// Text that already looks marked gets another mark. The import can therefore always remove exactly one.
 enum FormulaMark {
     static let byte = UInt8(ascii: "'")
-    /// Spreadsheets for East Asia also accept the full-width signs.
-    private static let signs: Set<Unicode.Scalar> = ["=", "+", "-", "@", "＝", "＋", "－", "＠"]
 
     /// Returns `true` if the export marks this text. A mark in front of the text does not change the result.
-    static func isNeeded(by text: [UInt8]) -> Bool {
-        let rest = String(decoding: text.drop { $0 == Self.byte }, as: UTF8.self)
-        return rest.unicodeScalars.first { !$0.properties.isWhitespace }.map(Self.signs.contains) ?? false
+    static func isNeeded(by text: Bytes) -> Bool {
+        var index = text.firstIndex { $0 != Self.byte } ?? text.count
+        while index < text.count, let scalar = Unicode.Scalar(at: index, in: text) {
+            switch scalar {
+            // Spreadsheets for East Asia also accept the full-width signs.
+            case "=", "+", "-", "@", "＝", "＋", "－", "＠": return true
+            case "!"..."~": return false
+            case _ where scalar.properties.isWhitespace: index += UTF8.width(scalar)
+            default: return false
+            }
+        }
+        return false
     }
 }
 

@@ -113,7 +113,7 @@ func jsonLine(_ value: some Encodable) throws -> String {
     encoder.keyEncodingStrategy = .convertToSnakeCase
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     let scalars = String(decoding: try encoder.encode(value), as: UTF8.self).unicodeScalars.map { scalar in
-        Terminal.isControl(scalar) ? "\\u" + String(scalar.value + 0x10000, radix: 16).dropFirst() : String(scalar)
+        Terminal.escapeInJSON(scalar) ?? String(scalar)
     }
     return scalars.joined() + "\n"
 }

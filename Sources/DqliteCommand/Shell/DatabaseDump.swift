@@ -89,17 +89,18 @@ struct DatabaseDump {
         // An index could return the rows in another order than that of their row IDs.
         let query = DqliteQuery(unsafeSQL: "SELECT \(list) FROM main.\(name) NOT INDEXED")
         try await session.forEachRow(of: query) { row throws(ScriptFailure) in
-            self.output += start
+            start.withUnsafeBufferPointer { self.output.append(bytes: $0) }
             for cell in row {
                 if cell.columnIndex > 0 { self.output.append(UInt8(ascii: ",")) }
-                self.output += SQLLiteral.value(cell)
+                SQLLiteral.append(cell, to: &self.output)
             }
             try self.add(");")
         }
     }
 
     private mutating func add(_ line: String) throws(ScriptFailure) {
-        self.output += (line + "\n").utf8
+        self.output.append(text: line)
+        self.output.append(ascii: "\n")
         if self.output.count >= 64 << 10 { try self.flush() }
     }
 
