@@ -3,8 +3,6 @@ import DqliteClient
 /// The command `.import`, which inserts the rows of a CSV file into a table.
 struct CSVImport {
     private static let usage = "write .import [OPTION…] FILE TABLE; .help lists the options"
-    /// The limits of one statement. SQLite allows 32,766 parameters.
-    private static let batch = (rows: 1000, cells: 16384, bytes: 1 << 20)
 
     private(set) var path: String = ""
     private(set) var table: String = ""
@@ -91,6 +89,7 @@ struct CSVImport {
         var converter = CSVValues(
             layout: layout, separator: file.separator, notation: self.notation, null: self.null, isRaw: self.isRaw)
         var rows = Array(first.dropFirst(layout.header == nil ? 0 : layout.titles.count + 1))
+        var inserter = CSVInserter(table: self.table, columns: layout.columns.map(\.name), session: session)
         var last: CSVRow?
         var count: Int = 0
         var marks: Int = layout.header?.marks ?? 0
@@ -108,10 +107,11 @@ struct CSVImport {
                 }
             }
             last = rows.last
-            try await self.insert(rows, values: try converter.values(of: rows), layout: layout, in: session)
+            try await inserter.insert(rows, values: try converter.values(of: rows))
             count += rows.count
             rows = try await file.next()
         } while !rows.isEmpty
+        try await inserter.flush()
         if self.hasHeader == nil, count > 1, let last, CSVLayout.isTotal(last) {
             throw Self.notData(last, "looks like the sum of the others", layout)
         }
@@ -123,7 +123,7 @@ struct CSVImport {
         if converter.notation == .comma { facts.append("decimal comma") }
         var report: [String] = ["\(count) \(count == 1 ? "row" : "rows") imported (\(facts.joined(separator: ", ")))"]
         if let top = layout.titles.first, let bottom = layout.titles.last {
-            report.append("skipped the title in \(Self.lines(top, bottom))")
+            report.append("skipped the title in \(ScriptFailure.lines(top, bottom))")
         }
         if marks > 0 {
             report.append(
@@ -137,10 +137,6 @@ struct CSVImport {
         ScriptFailure(
             "the row \(problem); remove it, or add \(layout.header == nil ? "--no-header" : "--header") if it is data",
             at: "line \(row.line)")
-    }
-
-    private static func lines(_ first: Int, _ last: Int) -> String {
-        first == last ? "line \(first)" : "lines \(first) to \(last)"
     }
 
     /// Creates the table if it does not exist.
@@ -167,35 +163,5 @@ struct CSVImport {
         let keys = try await session.texts(
             "SELECT id FROM pragma_foreign_key_list(\(self.table)) WHERE \"table\" = \(self.table) COLLATE NOCASE")
         if !keys.isEmpty { try await session.execute("PRAGMA defer_foreign_keys = ON") }
-    }
-
-    /// - Parameter values: The values of all rows, one after another.
-    private func insert(
-        _ rows: [CSVRow], values: [DqliteValue], layout: CSVLayout, in session: ShellSession
-    ) async throws(ScriptFailure) {
-        let width: Int = layout.columns.count
-        let names: String = layout.columns.map { SQLLiteral.name($0.name) }.joined(separator: ",")
-        let marks: String = "(" + repeatElement("?", count: width).joined(separator: ",") + ")"
-        func statement(for indices: Range<Int>) -> DqliteQuery {
-            let list: String = repeatElement(marks, count: indices.count).joined(separator: ",")
-            return DqliteQuery(
-                unsafeSQL: "INSERT INTO \(SQLLiteral.name(self.table)) (\(names)) VALUES \(list)",
-                bindings: DqliteBindings(Array(values[indices.lowerBound * width..<indices.upperBound * width])))
-        }
-        var rest = rows[...]
-        let limit = max(1, min(Self.batch.rows, Self.batch.cells / width))
-        while let first = rest.first {
-            var size = 0
-            let batch = rest.prefix(limit).prefix { row in
-                defer { size += row.size }
-                return size < Self.batch.bytes
-            }
-            rest = rest.dropFirst(batch.count)
-            let lines: String = Self.lines(first.line, batch.last?.line ?? first.line)
-            guard try await !session.attempt(statement(for: batch.indices), at: lines) else { continue }
-            for index in batch.indices {
-                try await session.execute(statement(for: index..<index + 1), at: "line \(batch[index].line)")
-            }
-        }
     }
 }

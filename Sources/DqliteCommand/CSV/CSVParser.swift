@@ -49,6 +49,8 @@ struct CSVParser {
     private let separator: UInt8
     private let encoding: String
     private let removesMarks: Bool
+    /// Whether each byte can be more than text in the middle of a cell.
+    private let isSpecial: [Bool]
     private var place = Place.start
     private var line: Int
     private var isAfterReturn = false
@@ -65,16 +67,28 @@ struct CSVParser {
         self.removesMarks = removesMarks
         self.encoding = encoding ?? "UTF-8"
         self.separator = separator
+        let special = [separator, UInt8(ascii: "\""), 10, 13, 0, TextConverter.invalid, 0xbf]
+        self.isSpecial = (0...255).map(special.contains)
         self.line = firstLine
         self.cellLine = firstLine
         self.row = CSVRow(line: firstLine)
     }
 
     mutating func append(_ bytes: [UInt8]) throws(ScriptFailure) {
-        var index = 0
-        while index < bytes.count {
-            try self.process(bytes[index])
-            index += 1
+        try bytes.withUnsafeBufferPointer { bytes throws(ScriptFailure) in
+            var index = 0
+            while index < bytes.count {
+                try self.process(bytes[index])
+                index += 1
+                guard self.place == .plain || self.place == .quoted else { continue }
+                let start = index
+                self.isSpecial.withUnsafeBufferPointer { isSpecial in
+                    while index < bytes.count, !isSpecial[Int(bytes[index])] { index += 1 }
+                }
+                guard index > start else { continue }
+                self.cell.append(bytes: Bytes(rebasing: bytes[start..<index]))
+                self.isAfterReturn = false
+            }
         }
         guard self.row.size + self.cell.count > Self.maximumRowSize else { return }
         throw ScriptFailure("the row is longer than 16 MiB; a quote may be missing", at: "line \(self.row.line)")
@@ -138,7 +152,7 @@ struct CSVParser {
             self.row.marks += 1
             isQuoted = true
         }
-        guard let text = String(validating: self.cell, as: UTF8.self) else { throw self.invalidText(in: self.cellLine) }
+        guard let text = self.cell.withUnsafeBufferPointer(\.string) else { throw self.invalidText(in: self.cellLine) }
         guard self.row.cells.count < Self.maximumCells else {
             throw ScriptFailure("the row has more than \(Self.maximumCells) cells", at: "line \(self.row.line)")
         }
@@ -150,6 +164,8 @@ struct CSVParser {
         self.cellLine = self.line
         guard endsRow else { return }
         self.rows.append(self.row)
+        let count = self.row.cells.count
         self.row = CSVRow(line: self.line)
+        self.row.cells.reserveCapacity(count)
     }
 }

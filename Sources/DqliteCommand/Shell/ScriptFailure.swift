@@ -25,6 +25,11 @@ struct ScriptFailure: Error, CustomStringConvertible {
         self.cause = error
     }
 
+    /// Returns the location of some lines.
+    static func lines(_ first: Int, _ last: Int) -> String {
+        first == last ? "line \(first)" : "lines \(first) to \(last)"
+    }
+
     /// Messages and statements can contain stored text, so the description escapes control characters.
     var description: String {
         let place = [self.file, self.location].compactMap { $0 }.joined(separator: ", ")
