@@ -1,7 +1,10 @@
 import Foundation
 import NodeProcess
+import TestSupport
 import TestTraits
 import Testing
+
+@testable import DqliteCommand
 
 /// Runs `dqlite sql` with scripts.
 @Suite(.exclusive, .serialized, .timeLimit(.minutes(5)))
@@ -86,6 +89,73 @@ struct ScriptTests {
                 #expect(try await node.sql("SELECT count(*) AS n FROM u").output == "n\n0\n")
             }
         }
+    }
+
+    @Test(arguments: 0..<sized(2, full: 100) as Range<UInt64>)
+    func changesInOneRequestHaveTheEffectOfSingleOnes(seed: UInt64) async throws {
+        var random = SeededRandom(seed: seed)
+        let forms = [
+            "UPDATE t SET a = a + changes() WHERE id % 7 = # % 7", "update t set b = last_insert_rowid() where id = #",
+            "DELETE FROM t WHERE id = # -- note;\n", "UPDATE t SET b = ';RETURNING' || b WHERE id = #",
+            "UPDATE t SET b = ? WHERE id = #", "UPDATE OR IGNORE t SET id = # WHERE id = # + 1",
+            "INSERT INTO t VALUES (NULL, #, 'x')", "INSERT INTO t (a, b) SELECT count(*), changes() FROM t",
+            "SAVEPOINT s; DELETE FROM t; UPDATE t SET a = 0; ROLLBACK TO s",
+        ]
+        let statements = (0..<150).flatMap { _ in
+            let form = random.pick(forms)
+            return (0..<random.pick([1, 1, 2, 10])).map { _ in form.replacing("#", with: "\(random.below(99))") + ";\n"
+            }
+        }
+        let script = """
+            BEGIN; CREATE TABLE t (id INTEGER PRIMARY KEY, a, b); \(statements.joined())
+            UPDATE t SET a = a + 1; UPDATE t SET a = a + 1 WHERE id % 2; COMMIT;
+            SELECT changes() || ' ' || group_concat(id || quote(a) || quote(b)) AS v FROM t;
+            """
+        let expected = Node.Ended(output: "v\n\(try plainSQLite(script))\n")
+        try await Node.with { node in
+            let ended = try await node.sql(input: script.utf8)
+            #expect(ended == expected)
+        }
+    }
+
+    @Test func changesInOneRequestFailLikeSingleOnes() async throws {
+        let updates = String(repeating: "UPDATE u SET v = v + 1 WHERE v > 1;\n", count: 20)
+        let schema = """
+            CREATE TABLE u (v UNIQUE); CREATE TABLE child (v REFERENCES u (v)); INSERT INTO u VALUES (0), (1), (2);
+            CREATE TRIGGER r AFTER DELETE ON u WHEN old.v = 0 BEGIN SELECT RAISE(ROLLBACK, 'keep it'); END
+            """
+        try await Node.with { node in
+            #expect(try await node.sql(schema) == Node.Ended())
+            for statement in [
+                "UPDATE u SET v = 1;", "UPDATE OR FAIL u SET v = 1;", "UPDATE OR ROLLBACK u SET v = 1;",
+                "DELETE FROM u;", "UPDATE missing SET v = 1;", "DELETE\u{a0}FROM u;", "UPDATE u SET;",
+                "INSERT INTO child VALUES (7);\nINSERT INTO u VALUES (7);", "UPDATE u SET v = v FROM child\nBEGIN;",
+                "UPDATE u SET v = v WHERE v > 1 RETURNING v; INSERT INTO u VALUES (1);",
+            ] {
+                let script = "BEGIN;\n\(updates)\(statement)\n\(updates)COMMIT;"
+                // With the timer, each statement has its own request.
+                var expected = try await node.sql(input: (".timer on\n" + script).utf8)
+                expected.errors.replace(/Time: .*\n/, with: "")
+                #expect(expected.status == 1 && expected.errors.contains("\n  line 23: "), "\(expected)")
+                #expect(try await node.sql(input: ("\n" + script).utf8) == expected)
+            }
+            let early = try await node.sql("BEGIN;\n\(updates)DELETE FROM u; /* open")
+            #expect(early.errors.hasPrefix("Error: keep it"), "\(early)")
+            #expect(try await node.sql("SELECT sum(v) AS v FROM u").output == "v\n3\n")
+        }
+    }
+
+    @Test func onlyQuickChangesShareARequest() {
+        var batch = ChangeBatch()
+        func fill(taking duration: Duration) -> Int {
+            while !batch.isFull { batch.add(ScriptStatement("DELETE FROM t", line: 1)) }
+            let count = batch.take().count
+            batch.note(duration * count, for: count)
+            return count
+        }
+        #expect((0..<3).map { _ in fill(taking: .seconds(1)) } == [1, 1, 1])
+        #expect((0..<11).map { _ in fill(taking: .microseconds(10)) }.suffix(3) == [256, 500, 500])
+        #expect((0..<9).map { _ in fill(taking: .seconds(1)) }.last == 1)
     }
 
     @Test func splitTransactionMustBeCommitted() async throws {

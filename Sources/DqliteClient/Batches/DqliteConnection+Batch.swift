@@ -3,6 +3,9 @@ import DqliteWire
 import NIOCore
 
 extension DqliteConnection {
+    /// Whether the node runs a batch itself, which also works after the program's own BEGIN.
+    package var runsBatches: Bool { self.opened.has(.atomicBatch) }
+
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
@@ -10,7 +13,7 @@ extension DqliteConnection {
         if batch.needsSplit {
             return try await self.receiverOfParts(in: nil, file, line).imitate(batch, options, file, line)
         }
-        guard self.opened.has(.atomicBatch) else { return try await self.imitate(batch, options, file, line) }
+        guard self.runsBatches else { return try await self.imitate(batch, options, file, line) }
         return try await self.execute(batch, options: options, in: nil, file: file, line: line)
     }
 
@@ -50,7 +53,7 @@ extension DqliteTransaction {
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
-        guard self.connection.opened.has(.atomicBatch), !batch.needsSplit, self.state.snapshot == nil else {
+        guard self.connection.runsBatches, !batch.needsSplit, self.state.snapshot == nil else {
             return try await self.imitate(batch, options, file, line)
         }
         return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)

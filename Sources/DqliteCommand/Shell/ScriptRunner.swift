@@ -8,7 +8,7 @@ actor ScriptRunner {
     private static let options = ShellSession.options
     /// The most files that `.read` can have open.
     private static let maximumDepth = 16
-    /// The smallest number of statements that is worth sending in one request.
+    /// The smallest number of inserts that is worth combining.
     private static let minimumBatch = 8
 
     private let connection: DqliteConnection
@@ -17,7 +17,9 @@ actor ScriptRunner {
     private(set) var formatter: CellFormatter
     private var splitter = StatementSplitter()
     private var transaction = TransactionSplitter()
-    private var batch = InsertBatch()
+    /// The statements that have not been sent. Those of the first batch come first.
+    private var changeBatch = ChangeBatch()
+    private var insertBatch = InsertBatch()
     /// The statement that has run last, which is the one that failed if there is an error.
     private var last: ScriptStatement?
     /// Whether the input has contained a statement.
@@ -70,15 +72,17 @@ actor ScriptRunner {
     private func runStatements(in bytes: [UInt8], isLast: Bool) async throws(ScriptFailure) {
         self.splitter.append(bytes)
         while !self.hasQuit, let statement = try await self.nextStatement() { try await self.run(statement) }
-        if isLast, !self.hasQuit, let statement = try self.splitter.finish() { try await self.run(statement) }
         // Do not keep statements for a larger batch, because more input may take long to arrive.
-        try await self.sendBatch()
+        try await self.sendBatches()
+        guard isLast, !self.hasQuit, let statement = try self.splitter.finish() else { return }
+        try await self.run(statement)
+        try await self.sendBatches()
     }
 
     private func nextStatement() async throws(ScriptFailure) -> ScriptStatement? {
         do throws(ScriptFailure) { return try self.splitter.next() } catch {
             // Run the statements before the error, because the user of the shell can still commit them.
-            try await self.sendBatch()
+            try await self.sendBatches()
             throw error
         }
     }
@@ -92,7 +96,8 @@ actor ScriptRunner {
     /// Forgets the input that has not run.
     func discardInput() {
         self.splitter = StatementSplitter()
-        self.batch = InsertBatch()
+        self.changeBatch = ChangeBatch()
+        self.insertBatch = InsertBatch()
     }
 
     /// Continues the input for a transaction of an earlier session.
@@ -151,11 +156,8 @@ actor ScriptRunner {
         self.last = statement
         if statement.isCommand { return try await self.runCommand(statement) }
         guard try self.admit(statement) else { return }
-        // Collect statements only inside a transaction. Outside one, each statement must be a commit of its own.
-        if self.isInTransaction, !self.formatter.showsTime, self.batch.add(statement) {
-            if self.batch.isFull { try await self.sendBatch() }
-        } else {
-            try await self.sendBatch()
+        if try await !self.collect(statement) {
+            try await self.sendBatches()
             try await self.check(statement)
             try await self.timed { () async throws(ScriptFailure) in try await self.send(statement) }
         }
@@ -165,13 +167,33 @@ actor ScriptRunner {
             self.expectsTransaction = self.isInTransaction
         }
         guard self.splitsTransactions, self.transaction.needsSplit, let begin = self.transaction.begin else { return }
-        try await self.sendBatch()
+        try await self.sendBatches()
         let hasKeys: Bool = try await self.session.hasForeignKeys()
         try await self.send(ScriptStatement("COMMIT", line: statement.line))
         self.transaction.noteSplit(after: statement)
         try await self.send(begin)
         // If the transaction has turned the keys off, its end turns them on, and their actions would then delete rows.
         if !hasKeys { try await self.send(ScriptStatement("PRAGMA foreign_keys = OFF", line: statement.line)) }
+    }
+
+    /// Adds a statement to a batch and returns `true`, unless it needs a request of its own.
+    private func collect(_ statement: ScriptStatement) async throws(ScriptFailure) -> Bool {
+        // Outside a transaction, each statement must be a commit of its own.
+        guard self.isInTransaction, !self.formatter.showsTime else { return false }
+        if self.insertBatch.add(statement) {
+            if self.insertBatch.isFull { try await self.sendBatches() }
+            return true
+        }
+        // A terminal shows the effect of each statement, and its user can commit those before an error.
+        guard !self.formatter.isTerminal, self.connection.runsBatches, ChangeBatch.accepts(statement) else {
+            return false
+        }
+        if self.insertBatch.statements.count >= Self.minimumBatch { try await self.sendBatches() }
+        for insert in self.insertBatch.statements { self.changeBatch.add(insert) }
+        self.insertBatch = InsertBatch()
+        self.changeBatch.add(statement)
+        if self.changeBatch.isFull { try await self.sendChanges() }
+        return true
     }
 
     /// Rejects a statement that was meant for a transaction that has failed, because it would be committed on its own.
@@ -231,20 +253,42 @@ actor ScriptRunner {
             }
         } catch let error as DqliteError {
             try? printer?.finish(isComplete: false)
-            var failure = ScriptFailure(error, at: statement.location)
-            if failure.message.unicodeScalars.contains("\u{a0}") {
-                failure.notes.append("the text contains a no-break space, which does not separate words in SQL")
-            }
-            throw failure
+            throw Self.failure(error, in: statement)
         } catch {
             throw error as? ScriptFailure ?? ScriptFailure("\(error)", at: statement.location)
         }
     }
 
-    private func sendBatch() async throws(ScriptFailure) {
-        let batch = self.batch
+    private static func failure(_ error: DqliteError, in statement: ScriptStatement) -> ScriptFailure {
+        var failure = ScriptFailure(error, at: statement.location)
+        if failure.message.unicodeScalars.contains("\u{a0}") {
+            failure.notes.append("the text contains a no-break space, which does not separate words in SQL")
+        }
+        return failure
+    }
+
+    /// An error also undoes the statements before it, but it ends the script and its transaction anyway.
+    private func sendChanges() async throws(ScriptFailure) {
+        let statements = self.changeBatch.take()
+        guard let first = statements.first, let last = statements.last else { return }
+        let start = ContinuousClock.now
+        defer { self.changeBatch.note(ContinuousClock.now - start, for: statements.count) }
+        guard statements.count > 1 else { return try await self.send(first) }
+        var batch = DqliteBatch()
+        for statement in statements { batch.add(DqliteQuery(unsafeSQL: statement.text)) }
+        do throws(DqliteError) { _ = try await self.connection.execute(batch, options: Self.options) } catch {
+            guard let index = error.failedStatement, statements.indices.contains(index) else {
+                throw ScriptFailure(error, at: ScriptFailure.lines(first.line, last.line))
+            }
+            throw Self.failure(error, in: statements[index])
+        }
+    }
+
+    private func sendBatches() async throws(ScriptFailure) {
+        try await self.sendChanges()
+        let batch = self.insertBatch
         guard let first = batch.statements.first, let last = batch.statements.last else { return }
-        self.batch = InsertBatch()
+        self.insertBatch = InsertBatch()
         guard batch.statements.count >= Self.minimumBatch else {
             for statement in batch.statements { try await self.send(statement) }
             return
@@ -275,7 +319,7 @@ actor ScriptRunner {
     // MARK: Commands
 
     private func runCommand(_ statement: ScriptStatement) async throws(ScriptFailure) {
-        try await self.sendBatch()
+        try await self.sendBatches()
         self.isUntouched = false
         do throws(ScriptFailure) {
             let command = try ShellCommand(statement.text)
