@@ -109,6 +109,7 @@ package struct QueryGeneration: Sendable {
     ) {
         var names: [String: String] = [:]
         var rows = SharedRows()
+        var queries: [Query] = []
         var children = ChildrenCheck(analyzer.indexed, settings)
         var outputs: [(file: SourceFile, functions: [QueryFunction])] = []
         for file in files.sorted(by: { $0.path < $1.path }) {
@@ -140,6 +141,7 @@ package struct QueryGeneration: Sendable {
                     try tables.apply(to: &function, of: query, flow)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
+                    queries.append(query)
                     children.add(function, of: query, flow)
                     self.statements.append(function)
                 } catch {
@@ -148,6 +150,7 @@ package struct QueryGeneration: Sendable {
             }
             outputs.append((file, functions))
         }
+        tables.addAnnotated(in: queries)
         children.report(tables: tables.structs, &self.log)
         self.files += outputs.map { file, functions in
             File(

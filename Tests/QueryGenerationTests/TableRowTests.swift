@@ -61,6 +61,26 @@ import Testing
         #expect(self.generate(sql).code.contains("var \(property)\n"))
     }
 
+    /// The last value is the struct that the generator must declare for the table, if any.
+    @Test(arguments: [
+        ("DqliteChildren<DataRecord>", "", "DataRecord"), ("DqliteChildren<Entry>", "table: data Entry", "Entry"),
+        ("[Entry] json", "table: data Entry", "Entry"), ("DataRecord json", "", nil),
+        ("DqliteChildren<DataRecord>", "-- name: own :many\n-- row: DataRecord\nSELECT 1 AS key, 2 AS task;", nil),
+    ])
+    func annotationCanNameTheStructOfATable(_ type: String, _ other: String, _ declared: String?) {
+        let sql = """
+            -- column: list \(type)
+            SELECT json_group_array(json_object('key', key, 'task', task)) AS list FROM data
+            """
+        let isSetting = other.hasPrefix("table")
+        let result = QueryGeneration(
+            migrations: [SourceFile(path: "1_schema.sql", text: Self.schema)],
+            queries: [SampleSchema.file(sql), SourceFile(path: "z.sql", text: isSetting ? "" : other)],
+            configuration: SourceFile(path: "queries.conf", text: isSetting ? other : ""))
+        #expect(!result.hasErrors, "\(result.diagnostics)")
+        #expect(result.files.last?.text.contains("struct \(declared ?? "DataRecord"):") == (declared != nil))
+    }
+
     @Test func viewWithAnAnnotatedAmountHasAStruct() {
         let code: String = SampleSchema.generate(
             "-- column: total DqliteMoney\nSELECT * FROM bill", settings: "type: MONEY DqliteMoney",

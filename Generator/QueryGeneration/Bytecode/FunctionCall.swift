@@ -85,6 +85,8 @@ struct FunctionCall {
             (.integer, .sometimes, .text, "json_array_length"),
             (.text, .sometimes, .text, "-> json_type json_remove"),
             (.any, .sometimes, .text, "->> json_extract"),
+            // SQLite calls this for a MATCH that it cannot pass to a virtual table, as inside OR.
+            (.any, .sometimes, .text, "match"),
             (.text, .sometimes, .text, "highlight snippet"),
             (.real, .never, .any, "bm25"),
         ]

@@ -1,4 +1,4 @@
-/// The structs of the tables and views that statements return whole.
+/// The structs of the tables and views that statements return whole, or that their annotations name.
 struct TableRows {
     /// The result of `SELECT *`.
     private struct Row {
@@ -116,6 +116,33 @@ struct TableRows {
         if let row = self.used[ownType] { throw Self.conflict(row, at: query.rowType?.offset ?? query.nameOffset) }
     }
 
+    /// Adds the structs that only annotations name. Call this after the last statement, whose row could have the name.
+    ///
+    /// A program can have its own `LineRecord`, so a default name counts only in `DqliteChildren<LineRecord>`.
+    mutating func addAnnotated(in queries: [Query]) {
+        let own = self.otherTypes.union(Self.needed + self.settings.columns.map(\.type.name))
+        let types = self.analyzer.schema.tables.filter { !$0.isInternal }.map { ($0, self.typeName(of: $0)) }
+        for query in queries {
+            for annotation in query.columnTypes + query.parameterTypes {
+                let names = ValueType(annotation.type.applied(to: .value), isOptional: false).identifiers
+                for (table, type) in types {
+                    guard names.contains(type), self.used[type] == nil, !own.contains(type),
+                        names.contains("DqliteChildren") || self.settings.tables.contains(where: { $0.type == type })
+                    else { continue }
+                    let count = self.analyzer.schema.visibleColumns(of: table).count
+                    self.used[type] = self.row(of: table, count: count, query.columnTypes)
+                }
+            }
+        }
+    }
+
+    private func typeName(of table: Schema.Table) -> String {
+        // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
+        let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
+        let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
+        return setting ?? SwiftName.type(name) + "Record"
+    }
+
     /// Returns the index for each column of a table's row, and whether the row can be missing. Returns `nil` if the
     /// columns at the indexes are not those of the row.
     private static func match(_ row: Row, _ indexes: [Int], of columns: [QueryFunction.Column], _ flow: DataFlow)
@@ -175,11 +202,8 @@ struct TableRows {
             result = try? self.analyzer.analyze(query, &ignored)
         }
         guard let (function, flow) = result, flow.results.count == count else { return nil }
-        // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
-        let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
-        let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
         self.rows[table.name] = Row(
-            table: table, type: setting ?? SwiftName.type(name) + "Record", columns: function.columns,
+            table: table, type: self.typeName(of: table), columns: function.columns,
             origins: zip(columns, flow.results).map { $0.isStored ? Provenance($1, flow) : nil })
         return self.rows[table.name]
     }
