@@ -27,6 +27,11 @@ import Testing
     @Test(arguments: [
         (":a IS NULL OR id = :a", "(id = ?1)", "(1)"),
         ("(id = ?2 OR ?2 ISNULL) AND author = ?1", "(id = ?2) AND author = ?1", "(1) AND author = ?1"),
+        ("((:a IS NULL) OR (id = :a))", "((id = ?1))", "(1)"),
+        ("CAST(sqlc.narg(a) AS TEXT) IS NULL OR title = CAST(:a AS TEXT)", "(title = CAST(?1 AS TEXT))", "(1)"),
+        ("(NOT :f OR author IS :a)", "(author IS ?2)", "(1)"), ("(id > 1 OR :f)", "(id > 1)", "(1)"),
+        ("(:s <> 'x' OR :a IS NULL OR id = :a)", "(id = ?2)", "(1)"),
+        ("(:a IS NULL OR :a OR title = :a)", "(?1 OR title = ?1)", "(1)"),
         ("(? IS NULL OR id = ?) LIMIT ?", "(id = ?2) LIMIT ?3", "(1) LIMIT ?3"),
         ("(:a IS NULL OR id = :a OR id = 1) LIMIT :a", "(id = ?1 OR id = 1) LIMIT ?1", "(1) LIMIT ?1"),
         ("(id > 0 AND ((:a IS NULL OR id IN (:a))))", "(id > 0 AND (id IN (?1)))", "(id > 0 AND (1))"),
@@ -83,6 +88,11 @@ import Testing
         let (sample, function) = try self.search("SELECT body FROM f WHERE (:a IS NULL OR f MATCH :a) ORDER BY rank")
         #expect(try sample.rows(self.text(function, isSet: true).replacing("?1", with: "'b'")) == [["a b"]])
         #expect(try sample.rows(self.text(function, isSet: false)).count == 2)
+    }
+
+    @Test func optionalSearchTakesText() throws {
+        let sql = "SELECT 1 AS one FROM note WHERE (:words IS NULL OR note MATCH :words)"
+        #expect(try SampleSchema().signature(sql) == "(words: String?) one: Int")
     }
 
     /// Generates a function beside a table for full-text search.
@@ -154,7 +164,7 @@ import Testing
             return (ids, Int(sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_VM_STEP, 0)))
         }
         let pieces: [QueryFunction.Piece] = OptionalFilters.pieces(of: function.parts) {
-            function.parts[$0].switches == [0]
+            function.parts[$0].switches.map(\.parameter) == [0]
         }
         let sent = run(try #require(RewriteCheck.sent(pieces)).numbered())
         let plain = run(select.replacing("@", with: "author = ?"))

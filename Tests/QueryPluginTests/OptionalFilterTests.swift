@@ -6,7 +6,9 @@ import Testing
 
 @testable import DqliteClient
 
-/// Calls functions with optional filters, among them that of "Filters and pages" in docs/reads.md.
+enum PostOrder: String, DqliteCodable { case newest, first }
+
+/// Calls functions with optional filters and chosen orders, among them that of "Filters and pages" in docs/reads.md.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct OptionalFilterTests {
     private struct Unencodable: DqliteEncodable {
@@ -37,6 +39,48 @@ struct OptionalFilterTests {
             let ids: [Int] = (1...150).filter { (id: Int) in author == nil || id % 3 == author }
             #expect(posts.map(\.id) == ids.sorted { (a: Int, b: Int) in (a % 7, a) > (b % 7, b) })
         }
+    }
+
+    @Test(arguments: [PostOrder.newest, .first]) func pagesFollowTheChosenOrder(sort: PostOrder) async throws {
+        try await self.withPosts { database throws in
+            var posts: [PostRecord] = []
+            while posts.count <= 150 {
+                let last: PostRecord? = posts.last
+                let page = try await database.sortedPosts(
+                    lastCreated: sort == .newest ? last?.created : nil, lastID: last?.id,
+                    afterID: sort == .first ? last?.id : nil, sort: sort
+                ).collect()
+                if page.isEmpty { break }
+                posts += page
+            }
+            let newest: [Int] = (1...150).sorted { (a: Int, b: Int) in (a % 7, a) > (b % 7, b) }
+            #expect(posts.map(\.id) == (sort == .newest ? newest : Array(1...150)))
+        }
+    }
+
+    @Test func conditionsHoldAsTheyDoInSQLite() async throws {
+        try await self.withPosts { database throws in
+            // The second text is equal to the first one in Swift, but not in SQLite.
+            let modes: [DqliteValue] = [.text("\u{e9}"), .text("e\u{301}"), .null, .real(.nan), .integer(1)]
+            let flags: [(Bool?, Int?)] = [(nil, nil), (true, 0), (false, -2), (true, 1), (false, nil)]
+            for mode in modes {
+                for (even, author) in flags {
+                    let unchanged: DqliteQuery = """
+                        SELECT id FROM post WHERE (NOT \(even) OR id % 2 = 0) AND (\(author) OR author = 0)
+                            AND (\(mode) <> '\u{e9}' OR id > 6) AND id <= 12
+                        ORDER BY CASE WHEN \(mode) = '\u{e9}' THEN id END DESC, id
+                        """
+                    let ids = try await database.postsByConditions(even: even, author: author, mode: mode).collect()
+                    #expect(try await database.values(unchanged, as: Int.self).collect() == ids)
+                }
+            }
+        }
+    }
+
+    @Test func unencodableArgumentOfAConditionFailsTheQuery() {
+        var query = DqliteQuery(unsafeSQL: "SELECT 1")
+        #expect(query.isArgument(Unencodable(), equalTo: "") == nil)
+        #expect(query.bindings.problem != nil && query.bindings.isEmpty)
     }
 
     @Test func filtersKeepTheirMeaning() async throws {

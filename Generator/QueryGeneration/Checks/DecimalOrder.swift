@@ -99,10 +99,7 @@ struct DecimalOrder {
         for token in sql.tokens.indices.reversed() {
             let depth: Int = sql.depths[token]
             if sql.isWord(token, "ORDER") {
-                let end: Int =
-                    sql.first(from: token, depth: depth) { sql.isWord($0, in: ["LIMIT", "ON", "RETURNING"]) }
-                    ?? sql.end(from: token, depth: depth)
-                for term in unmarked(token + 2..<end, depth: depth) {
+                for term in unmarked(token + 2..<sql.endOfOrder(at: token), depth: depth) {
                     let after: Int? = term.dropFirst().first { sql.depths[$0] == depth && self.endsTerm($0, sql) }
                     texts[(after ?? term.upperBound) - 1] += " COLLATE \(self.mark)"
                 }

@@ -189,18 +189,14 @@ struct ValueChecks {
     private var constantOrders: [Mistake] {
         let sql: SQLText = self.statement.query.sql
         return sql.tokens.indices.filter { sql.isWord($0, "ORDER") }.flatMap { order -> [Mistake] in
-            let depth: Int = sql.depths[order]
-            let end: Int =
-                sql.first(from: order, depth: depth) { sql.isWord($0, in: ["LIMIT", "ON", "RETURNING"]) }
-                ?? sql.end(from: order, depth: depth)
-            return (order + 2..<end).split { sql.depths[$0] == depth && sql.isSymbol($0, ",") }.compactMap { term in
+            sql.items(order + 2..<sql.endOfOrder(at: order)).compactMap { term in
                 let expression: [Int] = term.prefix { !sql.isWord($0, in: ["ASC", "DESC", "COLLATE", "NULLS"]) }
                     .filter { !sql.isSymbol($0, "(") && !sql.isSymbol($0, ")") }
                 guard expression.count == 1, sql.isParameter(expression[0]) else { return nil }
                 return Mistake(
                     sql.offset(expression[0]),
-                    "a parameter is a value, not the name of a column, so it sorts nothing; choose the column with "
-                        + "CASE, or compose the query in Swift")
+                    "a parameter is a value, not the name of a column, so it sorts nothing; write a term for each "
+                        + "order, as in \"CASE WHEN :sort = 'name' THEN name END\"")
             }
         }
     }

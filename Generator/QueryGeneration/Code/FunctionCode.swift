@@ -104,15 +104,7 @@ struct FunctionCode {
 
     func writeQuery(_ query: String, _ file: inout SwiftFile) {
         if self.function.parts.isEmpty { self.write(self.function.pieces, isFirst: true, query, &file) }
-        for (index, part) in self.function.parts.enumerated() {
-            guard !part.switches.isEmpty else {
-                self.write(part.pieces, isFirst: index == 0, query, &file)
-                continue
-            }
-            file.line("if \(part.switches.map { self.condition($0, for: part) }.joined(separator: ", ")) {")
-            file.indented { self.write(part.pieces, isFirst: false, query, &$0) }
-            file.block("} else") { $0.line("\(query).sql += \(SwiftFile.quoted(OptionalFilters.omitted))") }
-        }
+        self.writeParts(query, &file)
         if !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
         switch self.function.splitting {
         case .allowed: file.line("\(query).allowSplitting()")
@@ -125,17 +117,8 @@ struct FunctionCode {
         file.list("\(query).columnOrder = [", self.function.columnOrder.map(\.description), "]")
     }
 
-    /// Returns the condition that a parameter of a filter is set. It unwraps a list that the filter binds.
-    private func condition(_ index: Int, for filter: OptionalFilters.Part) -> String {
-        let parameter: QueryFunction.Parameter = self.function.parameters[index]
-        let name: String = SwiftName.escaped(parameter.name)
-        guard parameter.isOptionalList else { return "!DqliteQuery.isNull(\(parameter.type.wrapping(name)))" }
-        let values: [Int] = RewriteCheck.sent(filter.pieces).map { Array($0.values.values) } ?? []
-        return values.contains { self.function.source(of: $0) == index } ? "let \(name)" : "\(name) != nil"
-    }
-
     /// - Parameter isFirst: Whether the pieces begin the statement.
-    private func write(_ pieces: [QueryFunction.Piece], isFirst: Bool, _ query: String, _ file: inout SwiftFile) {
+    func write(_ pieces: [QueryFunction.Piece], isFirst: Bool, _ query: String, _ file: inout SwiftFile) {
         let keyword = self.function.parameters.isEmpty && self.function.rowType == nil ? "let" : "var"
         for (index, piece) in pieces.enumerated() {
             switch piece {

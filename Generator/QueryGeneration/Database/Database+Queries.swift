@@ -19,6 +19,12 @@ extension Database {
         return definition
     }
 
+    /// - Returns: Whether SQLite accepts the text, and whether it does so without reading a quoted name as a string.
+    func compiles(_ text: String) -> (atAll: Bool, strictly: Bool) {
+        func compiles() -> Bool { (try? self.prepare(text)) != nil }
+        return (compiles(), self.withoutQuotedStrings(compiles))
+    }
+
     /// Returns the value of an expression as SQL, or `nil` if it is NULL or fails.
     func literal(of expression: String) -> String? {
         var literal: String?

@@ -1,26 +1,30 @@
-/// Finds the terms of the form `(:x IS NULL OR …)` in the outermost AND of each WHERE clause.
+/// Finds the terms of the form `(condition OR …)` in the outermost AND of each WHERE clause.
 ///
 /// This looks only at tokens. ``OptionalFilters`` lets SQLite confirm what it finds.
 struct FilterTerms {
     struct Term {
         /// The tokens of the term, with its parentheses if it has any.
         var range: Range<Int>
-        /// The parameters before `IS NULL`, as tokens.
-        var switches: [Int]
+        /// The conditions that make the term true, whatever the row.
+        var switches: [ArgumentCondition]
         /// The tokens of the other operands of OR.
         var test: Range<Int>
         /// The token WHERE.
         var clause: Int
     }
 
-    private let sql: SQLText
+    private let sent: BoundSQL
+    private let parameters: [QueryFunction.Parameter]
+    private var sql: SQLText { self.sent.sql }
     /// The terms in order. None is inside another one.
     private(set) var terms: [Term] = []
     /// The tokens that were taken for whole expressions. If that is right, parentheses around them change nothing.
     private(set) var operands: [Range<Int>] = []
 
-    init(_ sql: SQLText) {
-        self.sql = sql
+    init(_ sent: BoundSQL, _ parameters: [QueryFunction.Parameter]) {
+        self.sent = sent
+        self.parameters = parameters
+        let sql = sent.sql
         // After a parenthesis, WHERE belongs to the FILTER of an aggregate, for which no index helps.
         for clause in sql.tokens.indices where sql.isWord(clause, "WHERE") && !sql.isSymbol(clause - 1, "(") {
             guard !self.terms.contains(where: { $0.range.contains(clause) }) else { continue }
@@ -51,29 +55,25 @@ struct FilterTerms {
 
     /// Searches an expression that must be true for a row to pass the clause.
     private mutating func search(_ range: Range<Int>, clause: Int) {
-        var inner: Range<Int> = range
-        while self.isInParentheses(inner) { inner = inner.dropFirst().dropLast() }
-        guard !inner.isEmpty, !self.sql.isWord(inner.lowerBound, in: ["SELECT", "WITH", "VALUES"]) else { return }
+        let inner = self.sql.withoutParentheses(range)
+        guard !inner.isEmpty else { return }
         let count: Int = self.terms.count
         var operands: [Range<Int>] = self.split(inner, at: "OR")
         if operands.count == 1 {
             operands = self.split(inner, at: "AND")
             for operand in operands where operands.count > 1 { self.search(operand, clause: clause) }
         } else {
-            let isSwitch: [Bool] = operands.map { Self.lengthOfNullTest(at: $0.lowerBound, in: self.sql) == $0.count }
-            guard let first = isSwitch.firstIndex(of: false), let last = isSwitch.lastIndex(of: false),
-                case let switches = operands[..<first] + operands[(last + 1)...], !switches.isEmpty
+            var conditions = operands.map { ArgumentCondition.parse($0, in: self.sent, self.parameters) }
+            // A filter needs a test.
+            if !conditions.contains(nil) { conditions = conditions.map { $0?.test == .isNull ? $0 : nil } }
+            guard let first = conditions.firstIndex(of: nil), let last = conditions.lastIndex(of: nil),
+                case let switches = (conditions[..<first] + conditions[(last + 1)...]).compactMap(\.self),
+                !switches.isEmpty
             else { return }
             let test: Range<Int> = operands[first].lowerBound..<operands[last].upperBound
-            self.terms.append(Term(range: range, switches: switches.map(\.lowerBound), test: test, clause: clause))
+            self.terms.append(Term(range: range, switches: switches, test: test, clause: clause))
         }
         if self.terms.count > count { self.operands += [range] + operands }
-    }
-
-    private func isInParentheses(_ range: Range<Int>) -> Bool {
-        range.count > 2 && self.sql.isSymbol(range.lowerBound, "(")
-            && self.sql.end(from: range.lowerBound + 1, depth: self.sql.depths[range.lowerBound] + 1)
-                == range.upperBound - 1
     }
 
     /// Splits an expression at an operator, but not inside parentheses or CASE, nor between BETWEEN and its AND.

@@ -1,17 +1,38 @@
-/// Splits the SQL of a function at its optional filters, so that a call can send only those that are set.
+/// Splits the SQL of a function at its optional filters and its ``OrderTerms``, so that a call can send only those that
+/// apply.
 ///
-/// `(:x IS NULL OR test)` is true if `x` is NULL, and otherwise as true as `test`. Only a WHERE clause ignores the
-/// remaining difference, which is the value of a true test.
+/// `(condition OR test)` is true if the condition is, and otherwise as true as `test`. Only a WHERE clause ignores the
+/// remaining differences, which are the value of a true test, and that between false and NULL.
 struct OptionalFilters {
-    /// A filter, or the SQL around filters. A filter shares no placeholder with another part.
+    /// A filter, a term of ORDER BY, or the SQL around them. An optional part shares no placeholder with another part.
     struct Part {
-        /// The indexes of the parameters of which none may be NULL for the part to be sent.
-        var switches: [Int]
+        enum Kind: Equatable {
+            case text
+            /// It is sent unless one of its switches holds.
+            case filter
+            /// It is sent if it has no switch, or if that holds. The first one that is sent follows ORDER BY, and the
+            /// others follow a comma.
+            case order(beginsClause: Bool)
+        }
+
+        var kind: Kind
+        var switches: [ArgumentCondition] = []
         var pieces: [QueryFunction.Piece]
+    }
+
+    /// The tokens that a part replaces, and those of them that it sends between two texts.
+    private struct Cut {
+        var kind: Part.Kind
+        var switches: [ArgumentCondition]
+        var range: Range<Int>
+        var kept: Range<Int>
+        var ends: (String, String)
     }
 
     /// The SQL in place of a filter that is not set. `TRUE` could be the name of a column.
     static let omitted = " (1)"
+    /// The SQL before the first term of an order, and before each other one.
+    static let separators = (first: " ORDER BY ", next: ", ")
 
     private let function: QueryFunction
     private let sent: BoundSQL
@@ -41,8 +62,16 @@ struct OptionalFilters {
 
     /// Returns what a call sends if only the parts with some indexes are set.
     static func pieces(of parts: [Part], isSet: (Int) -> Bool) -> [QueryFunction.Piece] {
-        parts.enumerated().flatMap { index, part in
-            part.switches.isEmpty || isSet(index) ? part.pieces : [.text(self.omitted, parameters: [])]
+        var separator = ""
+        return parts.enumerated().flatMap { index, part -> [QueryFunction.Piece] in
+            let isSent = part.switches.isEmpty || isSet(index)
+            guard case .order(let beginsClause) = part.kind else {
+                return isSent ? part.pieces : [.text(self.omitted, parameters: [])]
+            }
+            if beginsClause { separator = self.separators.first }
+            guard isSent else { return [] }
+            defer { separator = self.separators.next }
+            return [.text(separator, parameters: [])] + part.pieces
         }
     }
 
@@ -50,24 +79,21 @@ struct OptionalFilters {
         self.function = function
         self.sent = sent
         self.database = database
-        let found = FilterTerms(sent.sql)
+        let found = FilterTerms(sent, function.parameters)
         guard !found.terms.isEmpty, self.areExpressions(found.operands) else { return }
         let hidden: Set<String> = self.hiddenColumns()
-        self.terms = found.terms.filter { term in
-            self.values(term.switches).allSatisfy { $0 < function.parameters.count } && !self.usesOuterQuery(term)
-                && !self.becomesArgument(term, hidden)
-        }
+        self.terms = found.terms.filter { !self.usesOuterQuery($0) && !self.becomesArgument($0, hidden) }
     }
 
     private func values(_ tokens: some Sequence<Int>) -> [Int] { tokens.compactMap { self.sent.values[$0] } }
 
     private func isOnlyInItsFilters(_ parameter: Int) -> Bool {
-        let terms: [FilterTerms.Term] = self.terms.filter { self.values($0.switches).contains(parameter) }
+        let terms: [FilterTerms.Term] = self.terms.filter { $0.switches.contains { $0.parameter == parameter } }
         return self.sent.values.allSatisfy { token, value in
             self.function.source(of: value) != parameter
                 || terms.contains { term in
-                    term.switches.contains(token)
-                        || term.test.contains(token) && FilterTerms.lengthOfNullTest(at: token, in: self.sql) == nil
+                    term.test.contains(token)
+                        ? FilterTerms.lengthOfNullTest(at: token, in: self.sql) == nil : term.range.contains(token)
                 }
         }
     }
@@ -97,9 +123,8 @@ struct OptionalFilters {
                 && !sql.isWord(token - 1, "DISTINCT")
         }
         guard let start, sql.isWord(start, "FROM") else { return true }
-        let verbs: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
-        let with: String = sql.text(0..<(sql.first(from: 0, depth: 0) { sql.isWord($0, in: verbs) } ?? 0))
-        return !self.compiles("\(with) SELECT 1 \(sql.text(start..<term.clause)) WHERE \(sql.text(term.test))").strictly
+        let select = "SELECT 1 \(sql.text(start..<term.clause)) WHERE \(sql.text(term.test))"
+        return !self.database.compiles("\(sql.withClause) \(select)").strictly
     }
 
     /// Returns the positions of the hidden columns in the virtual tables that the statement reads.
@@ -119,7 +144,7 @@ struct OptionalFilters {
     /// Outside of OR, a virtual table can take a comparison with such a column for an argument. For FTS5, `rank = :x`
     /// then chooses a function. Neither MATCH inside OR nor an optional list has a result that could change.
     private func becomesArgument(_ term: FilterTerms.Term, _ hidden: Set<String>) -> Bool {
-        let isList: Bool = self.values(term.switches).contains { self.function.parameters[$0].isOptionalList }
+        let isList: Bool = term.switches.contains { self.function.parameters[$0.parameter].isOptionalList }
         guard !hidden.isEmpty, !isList else { return false }
         let programs: [[[String]]] = [term.range, term.test].compactMap {
             self.program(with: "(\(self.sql.text($0)))", for: term)
@@ -161,24 +186,40 @@ struct OptionalFilters {
         program.count { $0[0] == "Function" && names.contains(FunctionCall($0[4]).name) }
     }
 
-    /// - Returns: Whether SQLite accepts the text, and whether it does so without reading a quoted name as a string.
-    private func compiles(_ text: String) -> (atAll: Bool, strictly: Bool) {
-        func compiles() -> Bool { (try? self.database.prepare(text)) != nil }
-        return (compiles(), self.database.withoutQuotedStrings(compiles))
+    /// Returns the parts for the filters and the orders, or else for the filters alone.
+    private func confirmedParts() -> [Part]? {
+        let filters = self.terms.map { term in
+            var switches: [ArgumentCondition] = []
+            for condition in term.switches where !switches.contains(condition) { switches.append(condition) }
+            // After a unary plus, SQLite tests each row, as it does inside OR.
+            return Cut(
+                kind: .filter, switches: switches.sorted { $0.parameter < $1.parameter }, range: term.range,
+                kept: term.test, ends: (self.becomesSearch(term) ? " +(" : " (", ")"))
+        }
+        let orders = OrderTerms.all(in: self.sent, self.function.parameters, taken: filters.map(\.range), self.database)
+            .map { term in
+                Cut(
+                    kind: .order(beginsClause: self.sql.isWord(term.range.lowerBound, "ORDER")),
+                    switches: term.condition.map { [$0] } ?? [], range: term.range, kept: term.kept, ends: term.ends)
+            }
+        return self.confirmedParts((filters + orders).sorted { $0.range.lowerBound < $1.range.lowerBound })
+            ?? self.confirmedParts(filters)
     }
 
-    /// Returns the parts if the statement compiles, and binds the right values, with all filters and with none.
-    private func confirmedParts() -> [Part]? {
-        guard !self.terms.isEmpty else { return nil }
-        let parts: [Part] = self.parts()
-        let isStrict: Bool = self.compiles(self.sql.text(0..<self.sql.count)).strictly
+    /// Returns the parts if the statement compiles, and binds the right values, with all optional parts and with none.
+    private func confirmedParts(_ cuts: [Cut]) -> [Part]? {
+        guard !cuts.isEmpty else { return nil }
+        let parts: [Part] = self.parts(cuts)
+        let isStrict: Bool = self.database.compiles(self.sql.text(0..<self.sql.count)).strictly
         for isSet in [true, false] {
             let kept: [Int] = self.sql.parameters.filter { token in
-                self.terms.allSatisfy { !$0.range.contains(token) || isSet && $0.test.contains(token) }
+                cuts.allSatisfy {
+                    !$0.range.contains(token) || (isSet || $0.switches.isEmpty) && $0.kept.contains(token)
+                }
             }
             guard let bound = RewriteCheck.sent(Self.pieces(of: parts) { _ in isSet }),
                 bound.sql.parameters.map({ bound.values[$0] }) == kept.map({ self.sent.values[$0] }),
-                case let result = self.compiles(bound.sql.text(0..<bound.sql.count)),
+                case let result = self.database.compiles(bound.sql.text(0..<bound.sql.count)),
                 isStrict ? result.strictly : result.atAll
             else { return nil }
         }
@@ -187,26 +228,24 @@ struct OptionalFilters {
 
     // MARK: SQL
 
-    private func parts() -> [Part] {
-        let outside: [Int] = self.sql.parameters.filter { token in !self.terms.contains { $0.range.contains(token) } }
-        let inside: [Int] = self.sql.parameters.filter { token in self.terms.contains { $0.test.contains(token) } }
+    private func parts(_ cuts: [Cut]) -> [Part] {
+        let outside: [Int] = self.sql.parameters.filter { token in !cuts.contains { $0.range.contains(token) } }
+        let inside: [Int] = self.sql.parameters.filter { token in cuts.contains { $0.kept.contains(token) } }
         var (parts, start): ([Part], Int) = ([], 0)
         func addText(until end: Int) {
             let before: Int = start == 0 ? self.sql.offset(0) : self.end(before: start)
             let pieces: [QueryFunction.Piece] = self.pieces(before..<self.end(before: end), named: outside)
-            if !pieces.isEmpty { parts.append(Part(switches: [], pieces: pieces)) }
+            if !pieces.isEmpty { parts.append(Part(kind: .text, pieces: pieces)) }
         }
-        for term in self.terms {
-            addText(until: term.range.lowerBound)
-            // SQLite numbers a name where it first occurs, which must not depend on another filter.
-            let shared = Set(self.values(outside + inside.filter { !term.test.contains($0) }))
-            let own: [Int] = inside.filter { term.test.contains($0) && shared.isDisjoint(with: self.values([$0])) }
-            let test: Range<Int> = self.sql.offset(term.test.lowerBound)..<self.end(before: term.test.upperBound)
-            // After a unary plus, SQLite tests each row, as it does inside OR.
-            let open: String = self.becomesSearch(term) ? " +(" : " ("
-            let pieces: [QueryFunction.Piece] = self.pieces(test, named: own, between: (open, ")"))
-            parts.append(Part(switches: Set(self.values(term.switches)).sorted(), pieces: pieces))
-            start = term.range.upperBound
+        for cut in cuts {
+            addText(until: cut.range.lowerBound)
+            // SQLite numbers a name where it first occurs, which must not depend on another part.
+            let shared = Set(self.values(outside + inside.filter { !cut.kept.contains($0) }))
+            let own: [Int] = inside.filter { cut.kept.contains($0) && shared.isDisjoint(with: self.values([$0])) }
+            let bytes: Range<Int> = self.sql.offset(cut.kept.lowerBound)..<self.end(before: cut.kept.upperBound)
+            let pieces: [QueryFunction.Piece] = self.pieces(bytes, named: own, between: cut.ends)
+            parts.append(Part(kind: cut.kind, switches: cut.switches, pieces: pieces))
+            start = cut.range.upperBound
         }
         addText(until: self.sql.count)
         return parts

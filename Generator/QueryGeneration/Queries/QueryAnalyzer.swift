@@ -76,33 +76,42 @@ struct QueryAnalyzer {
         return decimals?.finding(in: function, of: query)
     }
 
-    /// Warns if the statement is slow. One with optional filters is judged with each of them alone.
+    /// Warns if the statement is slow. One with optional parts is judged for each of its ``PlanChoices``.
     private func checkPlans(
         of function: QueryFunction, _ forms: ParameterForms, _ inference: FunctionInference,
         _ diagnostics: inout Diagnostics
     ) throws(Mistake) {
         let query: Query = forms.query
-        let filters: [Int] = function.parts.indices.filter { !function.parts[$0].switches.isEmpty }
-        var warnings: [(offset: Int, message: String, filters: [String])] = []
-        let choices: [Int?] = filters.isEmpty ? [nil] : filters
-        for filter in choices {
+        let choices = PlanChoices(function)
+        var warnings: [(offset: Int, message: String, filters: [String], order: String?)] = []
+        for choice in choices.list {
             let pieces: [QueryFunction.Piece] =
-                filter == nil ? function.pieces : OptionalFilters.pieces(of: function.parts) { $0 == filter }
+                function.parts.isEmpty
+                ? function.pieces : OptionalFilters.pieces(of: function.parts, isSet: choice.parts.contains)
             let plan = try inference.located(query) { () throws(SQLError) in
                 try QueryPlan(forms.sentText(of: pieces), sql: query.sql, in: self.indexed.database, self.schema)
             }
-            guard let (offset, message) = plan.warning else { continue }
-            let names: [String] = filter.map { [function.parameters[function.parts[$0].switches[0]].name] } ?? []
-            if let same = warnings.firstIndex(where: { $0.message == message }) {
-                if !warnings[same].filters.contains(names[0]) { warnings[same].filters += names }
+            guard let (offset, message) = plan.warning, plan.sorts || !choice.isUnfiltered else { continue }
+            let names: [String] = choice.filter.map { [$0] } ?? []
+            if let same = warnings.firstIndex(where: { $0.message == message && $0.order == choice.order }) {
+                // A problem that the order has without any filter needs no list of filters.
+                let known = warnings[same].filters
+                if !known.isEmpty { warnings[same].filters += names.filter { !known.contains($0) } }
             } else {
-                warnings.append((offset, message, names))
+                warnings.append((offset, message, names, choice.order))
             }
         }
-        for (offset, message, names) in warnings {
-            let condition: String = names.isEmpty ? "" : "with only the filter \(names.joined(separator: " or ")), "
+        for (offset, message, names, order) in warnings {
+            let filters: String? = names.isEmpty ? nil : "only the filter \(names.joined(separator: " or "))"
+            let arguments: String = [order, filters].compactMap(\.self).joined(separator: " and ")
+            let condition: String = arguments.isEmpty ? "" : "with \(arguments), "
             diagnostics.warning(query.sql.file, offset, condition + message + forms.adviceForPlan)
         }
+        guard choices.isIncomplete else { return }
+        diagnostics.warning(
+            query.sql.file, query.sql.offset(0),
+            "the build checks the plans of only \(PlanChoices.maximumOrders) orders, and this statement has more; "
+                + "choose the order with fewer parameters, or write \"-- scan: ok\"")
     }
 
     /// Marks the parameters that are a `DqliteMoney`. Each can show that another one is too.

@@ -74,7 +74,7 @@ struct QueryFunction: Sendable {
     var columnOrder: [Int] = []
     /// The whole statement, with both sides of each optional filter.
     var pieces: [Piece]
-    /// The SQL that replaces ``pieces`` in a function with optional filters, or else an empty array.
+    /// The SQL that replaces ``pieces`` in a function with optional filters or orders, or else an empty array.
     var parts: [OptionalFilters.Part] = []
     var isReadOnly: Bool
     /// The values that the pieces bind in another form. Their indexes follow those of the parameters.

@@ -2,6 +2,8 @@
 struct QueryPlan {
     /// A warning that the statement may be slow, with its offset, or `nil` if the plan has no problem.
     private(set) var warning: (offset: Int, message: String)?
+    /// Whether the statement sorts for ORDER BY without an index.
+    private(set) var sorts = false
 
     init(_ text: String, sql: SQLText, in database: Database, _ schema: Schema) throws(SQLError) {
         var steps: [String] = []
@@ -17,6 +19,7 @@ struct QueryPlan {
                 problems.append((offset, "builds an index of \(table) each time"))
             } else if let clause = step.text(after: "USE TEMP B-TREE FOR ") {
                 problems.append((Self.offset(of: clause, sql), "sorts without an index"))
+                if clause.contains("ORDER BY") { self.sorts = true }
             }
         }
         guard let first = problems.first else { return }

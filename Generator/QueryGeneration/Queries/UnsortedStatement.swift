@@ -38,10 +38,7 @@ struct UnsortedStatement {
             {
                 continue
             }
-            let next = sql.first(from: order, depth: depth) {
-                sql.isWord($0, in: ["LIMIT", "ON", "RETURNING"])
-            }
-            tokens.formUnion(order..<(next ?? sql.end(from: order, depth: depth)))
+            tokens.formUnion(order..<sql.endOfOrder(at: order))
         }
         return tokens
     }

@@ -117,6 +117,33 @@ struct SQLText {
         return index
     }
 
+    /// Returns the index of the token after the ORDER BY clause that begins at a token.
+    func endOfOrder(at order: Int) -> Int {
+        let depth = self.depths[order]
+        return self.first(from: order, depth: depth) { self.isWord($0, in: ["LIMIT", "ON", "RETURNING"]) }
+            ?? self.end(from: order, depth: depth)
+    }
+
+    /// Splits a list at the commas outside of parentheses.
+    func items(_ list: Range<Int>) -> [Range<Int>] {
+        list.split { self.depths[$0] == self.depths[list.lowerBound] && self.isSymbol($0, ",") }
+    }
+
+    /// Returns some tokens without the pairs of parentheses around all of them, except those of a subquery.
+    func withoutParentheses(_ tokens: Range<Int>) -> Range<Int> {
+        let first = tokens.lowerBound
+        guard tokens.count > 2, self.isSymbol(first, "("), !self.isWord(first + 1, in: ["SELECT", "WITH", "VALUES"]),
+            self.end(from: first + 1, depth: self.depths[first] + 1) == tokens.upperBound - 1
+        else { return tokens }
+        return self.withoutParentheses(tokens.dropFirst().dropLast())
+    }
+
+    /// The WITH clause at the start of the statement, or an empty string if there is none.
+    var withClause: String {
+        let verbs: [StaticString] = ["SELECT", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE"]
+        return self.text(0..<(self.first(from: 0, depth: 0) { self.isWord($0, in: verbs) } ?? 0))
+    }
+
     /// Returns the index of the first token with this name, ignoring case, or `nil` if there is none.
     func firstName(_ name: String) -> Int? {
         let lowercased = name.lowercased()

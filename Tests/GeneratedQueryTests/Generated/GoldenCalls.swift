@@ -47,6 +47,18 @@ enum GoldenCalls {
         calls.add("case-expression", "caseExpression") { database, arguments in
             try await database.caseExpression()
         }
+        calls.add("chosen-order", "booksInOrder") { database, arguments in
+            try await database.booksInOrder(author: arguments.value("author") as Int?, sort: arguments.value("sort") as String)
+        }
+        calls.add("chosen-order", "booksInDirection") { database, arguments in
+            try await database.booksInDirection(newest: arguments.value("newest") as Bool)
+        }
+        calls.add("chosen-order", "loansByReader") { database, arguments in
+            try await database.loansByReader(byReader: arguments.value("byReader") as Bool)
+        }
+        calls.add("chosen-order", "booksByColumnOrAlias") { database, arguments in
+            try await database.booksByColumnOrAlias(flag: arguments.value("flag") as Int?)
+        }
         calls.add("coalesce", "coalescedColumns") { database, arguments in
             try await database.coalescedColumns()
         }
@@ -109,6 +121,12 @@ enum GoldenCalls {
         }
         calls.add("expressions", "expressions") { database, arguments in
             try await database.expressions(divisor: arguments.value("divisor") as Int)
+        }
+        calls.add("filter-conditions", "booksOfTranslator") { database, arguments in
+            try await database.booksOfTranslator(byTranslator: arguments.value("byTranslator") as Bool, translator: arguments.value("translator") as Int?, scope: arguments.value("scope") as String)
+        }
+        calls.add("filter-conditions", "authorsOfCountry") { database, arguments in
+            try await database.authorsOfCountry(country: arguments.value("country") as String?, first: arguments.value("first") as Int?)
         }
         calls.add("forced-nullability", "forcedNullability") { database, arguments in
             try await database.forcedNullability()

@@ -21,6 +21,12 @@ INSERT INTO payment (bookmark, day, amount) VALUES (:bookmark, :day, :amount);
 SELECT url FROM bookmark
 WHERE (:since IS NULL OR created > :since) AND (:ids IS NULL OR id IN (:ids));
 
+-- name: sortedBookmarks :many
+-- param: sort BookmarkOrder
+SELECT url FROM bookmark
+ORDER BY CASE WHEN :sort = 'newest' THEN created END DESC, CASE WHEN :sort = 'url' THEN url END
+LIMIT 20;
+
 /* name: ListPayments :many */
 SELECT sqlc.embed(bookmark), payment.amount FROM payment JOIN bookmark ON bookmark.id = payment.bookmark
 WHERE bookmark.id IN (sqlc.slice(ids)) AND (sqlc.narg(day) IS NULL OR payment.day = @day);

@@ -42,11 +42,13 @@ nonisolated extension DqliteQueryable {
         options callOptions: DqliteCallOptions = .defaults,
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> DqliteDecodedRowSequence<Int> {
-        var query = DqliteQuery(
-            unsafeSQL: """
-                SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author
-                """, isReadOnly: true)
-        query.bindings.append(author)
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE", isReadOnly: true)
+        if !DqliteQuery.isNull(author) {
+            query.sql += " (author = :author)"
+            query.bindings.append(author)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -106,11 +108,13 @@ nonisolated extension DqliteBatch {
         author: Int?,
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Int]> {
-        var query = DqliteQuery(
-            unsafeSQL: """
-                SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author
-                """, isReadOnly: true)
-        query.bindings.append(author)
+        var query = DqliteQuery(unsafeSQL: "SELECT id FROM book WHERE", isReadOnly: true)
+        if !DqliteQuery.isNull(author) {
+            query.sql += " (author = :author)"
+            query.bindings.append(author)
+        } else {
+            query.sql += " (1)"
+        }
         query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }

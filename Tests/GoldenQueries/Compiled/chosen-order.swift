@@ -1,0 +1,1 @@
+../Golden/chosen-order/query.swift

@@ -1,0 +1,1 @@
+../Golden/filter-conditions/query.swift
