@@ -13,7 +13,9 @@ struct CompareQueries: ParsableCommand {
     @Option(help: "The number of seconds to run, instead of a number of statements.")
     var seconds: Double?
 
-    @Option(help: "The number of statements with optional filters to add for each schema.")
+    @Option(
+        help: "The number of statements with optional filters, and of those with chosen orders, to add for each schema."
+    )
     var filters = 10
 
     @Flag(help: "Print all columns that could have a more precise type, and all statements that need names.")
@@ -44,6 +46,7 @@ struct CompareQueries: ParsableCommand {
         print("\(comparison.sortings) statements were compared with another order")
         print("\(comparison.withoutIndexes) statements were compared with and without indexes")
         print("\(comparison.withFilters) functions with optional filters were compared with their statements")
+        print("\(comparison.withOrders) functions with chosen orders were compared with their statements")
         print("\(comparison.contradictions.count) contradictions")
         print("\(optional)% of \(comparison.neverNull) columns without NULL are optional (limit: 10%)")
         print("\(untyped)% of \(comparison.ofOneType) columns of one type have no Swift type (limit: 5%)")

@@ -17,6 +17,8 @@ struct Comparison {
     private(set) var withoutIndexes = 0
     /// The number of statements whose functions omit optional filters.
     private(set) var withFilters = 0
+    /// The number of statements whose functions choose their order.
+    private(set) var withOrders = 0
     /// Valid statements for which the generator asks the author to name the columns.
     private(set) var unproven: [String] = []
     /// The number of columns without NULL. This and the next three counters include only results with at least 40 rows.
@@ -86,14 +88,34 @@ struct Comparison {
         }
         var filters = FilterComparison(
             definition, functions.analyzer, databases: Array(databases.prefix(6)), random: random)
-        for _ in 0..<self.filtersPerSchema { filters.compare() }
+        for _ in 0..<self.filtersPerSchema { filters.compare(choosingOrder: false) }
         self.withFilters += filters.count
         self.contradictions += filters.contradictions.map { "seed \(seed): \($0)" }
+        try self.compareOrders(seed: seed, using: &random)
         self.functions += functions.count
         self.sortings += functions.sortings
         self.withoutIndexes += indexes.count
         self.unproven += functions.unproven.map { "seed \(seed): needs names: \($0)" }
         self.contradictions += (functions.contradictions + indexes.contradictions).map { "seed \(seed): \($0)" }
+    }
+
+    /// Compares chosen orders on a schema of their own, because its collations add ties to other statements.
+    private mutating func compareOrders(seed: UInt64, using random: inout SeededRandom) throws {
+        let definition = RandomSchema(using: &random, hasCollations: true)
+        let databases = try (0..<7).map { index in
+            let database = Database()
+            for sql in definition.definitions + (index == 0 ? [] : definition.rows(using: &random)) {
+                try database.run(sql)
+            }
+            return database
+        }
+        FunctionCall.declareVariadic(in: databases[0])
+        let analyzer = try QueryAnalyzer(database: databases[0], schema: Schema(databases[0], types: TypeMap()))
+        var orders = FilterComparison(definition, analyzer, databases: Array(databases.dropFirst()), random: random)
+        for _ in 0..<self.filtersPerSchema { orders.compare(choosingOrder: true) }
+        self.withFilters += orders.count
+        self.withOrders += orders.orders
+        self.contradictions += orders.contradictions.map { "seed \(seed): \($0)" }
     }
 
     /// - Returns: The storage classes in each column, and the number of rows.

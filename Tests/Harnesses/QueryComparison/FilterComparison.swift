@@ -2,25 +2,28 @@ import TestSupport
 
 @testable import QueryGeneration
 
-/// Compares what functions with optional filters send with their unchanged statements, for random arguments.
+/// Compares functions with optional filters and chosen orders with their unchanged statements, for random arguments.
 struct FilterComparison {
     private struct Parameter {
         var name: String
         var kind: ValueKind
         var isList: Bool
+        var type: String
     }
 
-    private typealias Column = (name: String, kind: ValueKind)
+    typealias Column = (name: String, kind: ValueKind)
 
-    private let definition: RandomSchema
+    let definition: RandomSchema
     private let analyzer: QueryAnalyzer
     private let databases: [Database]
-    private var random: SeededRandom
+    var random: SeededRandom
     private var parameters: [Parameter] = []
     /// The number of terms of the current statement that its function must be able to omit.
     private var filters = 0
     /// The number of statements whose functions have filters.
     private(set) var count = 0
+    /// The number of statements whose functions choose their order.
+    private(set) var orders = 0
     private(set) var contradictions: [String] = []
 
     init(_ definition: RandomSchema, _ analyzer: QueryAnalyzer, databases: [Database], random: SeededRandom) {
@@ -30,7 +33,7 @@ struct FilterComparison {
         self.random = random
     }
 
-    private mutating func pick<Element>(_ list: [Element]) -> Element { list.randomElement(using: &self.random)! }
+    mutating func pick<Element>(_ list: [Element]) -> Element { list.randomElement(using: &self.random)! }
 
     // MARK: Statements
 
@@ -60,7 +63,7 @@ struct FilterComparison {
         }
     }
 
-    private mutating func clause(_ scope: [Column]) -> String {
+    mutating func clause(_ scope: [Column]) -> String {
         if self.random.once(in: 8) {
             self.filters += 1
             return self.filter(scope)
@@ -99,27 +102,34 @@ struct FilterComparison {
                 "EXISTS (SELECT 1 FROM t0 WHERE t0.c0 = \(name) AND \(name) = \(x))",
             ])
         }
-        return self.random.once(in: 3) ? "\(test) OR \(x) IS NULL" : "\(x) IS NULL OR \(test)"
+        var condition: String = self.pick(["\(x) IS NULL", "\(x) IS NULL", "(\(x) IS NULL)"])
+        if !isList, self.random.once(in: 2) {
+            let other: String = self.condition()
+            condition = self.pick([other, other, "\(other) OR \(condition)", "CAST(\(x) AS TEXT) IS NULL"])
+        }
+        if self.random.once(in: 4), !test.contains(" OR ") { test = "(\(test))" }
+        return self.random.once(in: 3) ? "\(test) OR \(condition)" : "\(condition) OR \(test)"
     }
 
-    private mutating func parameter(_ kind: ValueKind, isList: Bool) -> String {
-        let known: [Parameter] = self.parameters.filter { $0.kind == kind && $0.isList == isList }
+    /// - Parameter type: By default, any value may meet any column, so that affinities matter.
+    mutating func parameter(_ kind: ValueKind, isList: Bool, type: String = "DqliteValue") -> String {
+        let known: [Parameter] = self.parameters.filter { $0.kind == kind && $0.isList == isList && $0.type == type }
         if !known.isEmpty, self.random.once(in: 2) { return self.pick(known).name }
-        self.parameters.append(Parameter(name: ":p\(self.parameters.count)", kind: kind, isList: isList))
+        self.parameters.append(Parameter(name: ":p\(self.parameters.count)", kind: kind, isList: isList, type: type))
         return ":p\(self.parameters.count - 1)"
     }
 
     // MARK: Calls
 
     /// Generates one statement, and compares several calls.
-    mutating func compare() {
+    mutating func compare(choosingOrder: Bool) {
         self.parameters = []
         self.filters = 0
-        let (sql, isOrdered): (String, Bool) = self.statement()
-        // Any value may meet any column, so that affinities matter.
+        let (sql, isOrdered): (String, Bool) = choosingOrder ? self.sortedStatement() : self.statement()
         let tokens = SQLText(sql)
-        let types: String = Set(tokens.parameters.map { tokens.text($0).dropFirst() }).sorted()
-            .map { "-- param: \($0) DqliteValue\n" }.joined()
+        let names = Set(tokens.parameters.map { tokens.text($0) })
+        let types: String = self.parameters.filter { names.contains($0.name) }
+            .map { "-- param: \($0.name.dropFirst()) \($0.type)\n" }.joined()
         var parser = QueryFileParser(SourceFile(path: sql, text: "-- name: run :many\n\(types)\(sql);"))
         var diagnostics = Diagnostics()
         let function: QueryFunction
@@ -129,14 +139,16 @@ struct FilterComparison {
         } catch {
             return self.contradictions.append("\(error): \(sql)")
         }
-        if !function.parts.isEmpty { self.count += 1 }
-        let found: Int = function.parts.count { !$0.switches.isEmpty }
+        let found: Int = function.parts.count { $0.kind == .filter }
+        if found > 0 { self.count += 1 }
+        if function.parts.contains(where: { $0.kind == .order(beginsClause: true) }) { self.orders += 1 }
         if found != self.filters { self.contradictions.append("\(found) filters instead of \(self.filters): \(sql)") }
         for _ in 0..<6 {
             var arguments: [String: [String]] = [:]
-            for parameter in self.parameters where !self.random.once(in: 2) {
+            for parameter in self.parameters where !self.random.once(in: choosingOrder ? 5 : 2) {
                 arguments[parameter.name] = (0..<(parameter.isList ? self.random.below(4) : 1)).map { _ in
-                    let kind: ValueKind = self.random.once(in: 6) ? self.pick(ValueKind.allCases) : parameter.kind
+                    let isOdd: Bool = parameter.type == "DqliteValue" && self.random.once(in: 6)
+                    let kind: ValueKind = isOdd ? self.pick(ValueKind.allCases) : parameter.kind
                     return parameter.isList && self.random.once(in: 8) ? "NULL" : kind.literal(using: &self.random)
                 }
             }
@@ -160,7 +172,13 @@ struct FilterComparison {
     private func call(_ function: QueryFunction, _ arguments: [String: [String]]) -> (String, [String]) {
         func argument(_ index: Int) -> [String]? { arguments[":" + function.parameters[index].name] }
         let pieces: [QueryFunction.Piece] = OptionalFilters.pieces(of: function.parts) { part in
-            function.parts[part].switches.allSatisfy { argument($0) != nil }
+            let holds: Bool = function.parts[part].switches.contains { condition in
+                guard let literals = argument(condition.parameter) else { return condition.holds(for: .null) }
+                guard function.parameters[condition.parameter].kind == .value else { return false }
+                let text = Array(literals[0].utf8.dropFirst().dropLast())
+                return condition.holds(for: literals[0].hasPrefix("'") ? .text(text) : .flag(literals[0] != "0"))
+            }
+            return holds != (function.parts[part].kind == .filter)
         }
         var (text, values): (String, [String]) = ("", [])
         for piece in function.parts.isEmpty ? function.pieces : pieces {

@@ -50,7 +50,11 @@ struct RandomSchema {
     /// The first key of each index, which is a column or an expression.
     private(set) var keys: [(table: String, key: String)] = []
 
-    init(using random: inout SeededRandom) {
+    private let hasCollations: Bool
+
+    /// - Parameter hasCollations: Whether many columns contain text whose order depends on their collation.
+    init(using random: inout SeededRandom, hasCollations: Bool = false) {
+        self.hasCollations = hasCollations
         for number in 0..<Int.random(in: 2...4, using: &random) { self.addTable("t\(number)", using: &random) }
         self.definitions.append("CREATE TABLE log (id INTEGER PRIMARY KEY AUTOINCREMENT, event TEXT NOT NULL, value)")
         for table in self.tables where random.once(in: 2) { self.addTrigger(table, using: &random) }
@@ -83,11 +87,13 @@ struct RandomSchema {
             definitions.append("id INTEGER PRIMARY KEY" + option)
         }
         for number in 0..<Int.random(in: 1...5, using: &random) {
+            let isCollated = self.hasCollations && random.once(in: 2)
             let column = Column(
-                name: "c\(number)", kind: ValueKind.allCases.randomElement(using: &random)!,
+                name: "c\(number)", kind: isCollated ? .text : ValueKind.allCases.randomElement(using: &random)!,
                 isNotNull: Bool.random(using: &random))
             columns.append(column)
-            let constraints = (column.isNotNull ? " NOT NULL" : "") + (random.once(in: 12) ? " UNIQUE" : "")
+            var constraints = (column.isNotNull ? " NOT NULL" : "") + (random.once(in: 12) ? " UNIQUE" : "")
+            if isCollated { constraints += " COLLATE " + ["NOCASE", "RTRIM", "BINARY"].randomElement(using: &random)! }
             definitions.append("\(column.name) \(column.kind.declaredType(isStrict: isStrict))\(constraints)")
         }
         if let source = columns.last(where: { $0.kind == .integer }), random.once(in: 5) {
@@ -122,6 +128,9 @@ struct RandomSchema {
             return (0..<Int.random(in: 0...maximum, using: &random)).map { _ in
                 let values = columns.map { column in
                     let isNull = !column.isNotNull && random.chance(nulls)
+                    if !isNull, self.hasCollations, column.kind == .text, random.once(in: 2) {
+                        return ["'A'", "'B'", "'a '"].randomElement(using: &random)!
+                    }
                     return isNull ? "NULL" : column.kind.literal(using: &random)
                 }
                 let names = columns.map(\.name).joined(separator: ", ")
