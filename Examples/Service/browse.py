@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from copies import Copy, three_copies
 from selenium import webdriver  # type: ignore
@@ -93,6 +94,26 @@ def check_filters(page: Page, copy: Copy) -> None:
     print("The list has optional filters.")
 
 
+def check_pages(page: Page, copy: Copy) -> None:
+    for number in range(25):
+        cookie = page.add(copy, f"paged{number}")
+    for sort, urls in {"newest": page.urls, "url": sorted(page.urls)}.items():
+        found: list[str] = []
+        start: dict[str, str] = {}
+        while True:
+            query = urlencode({"sort": sort, **start}, quote_via=quote)
+            rows = json.loads(copy.request("GET", f"/bookmarks?{query}", cookie=cookie).body)
+            if not rows:
+                break
+            found += [row["url"] for row in rows]
+            last = rows[-1]
+            start = {"after": last["url"]} if sort == "url" else {"before": last["created"], "id": last["id"]}
+            assert len(found) <= len(urls), found
+        assert found == urls, found
+    assert copy.request("GET", "/bookmarks?sort=best").status == 400
+    print("The list has two orders, and pages.")
+
+
 def check_markup(page: Page, copy: Copy) -> None:
     for url in UNSAFE:
         page.add(copy, url)
@@ -157,6 +178,7 @@ def check(page: Page, copies: list[Copy]) -> None:
     shown.start()
     page.wait_until_current()
     print("A copy shuts down while the page is open, and the page reconnects after its restart.")
+    check_pages(page, other)
 
 
 def main() -> None:

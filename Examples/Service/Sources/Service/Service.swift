@@ -31,6 +31,8 @@ import Hummingbird
 
 extension Bookmark: ResponseEncodable {}
 
+enum BookmarkOrder: String, DqliteCodable { case newest, url }
+
 func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestContext> {
     let router = Router()
     router.add(middleware: ReadTokenCookie(database: database))
@@ -40,11 +42,16 @@ func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestCont
     // Reads this copy's own data, which lags by at most a second and has the client's own writes.
     router.get("bookmarks") { request, _ in
         let local = database.reading(.local(after: ReadTokenCookie.token(of: request)))
-        let before: Date? = try request.uri.queryParameters.get("before").map { text in
-            guard let date = try? Date(text, strategy: .iso8601) else { throw HTTPError(.badRequest) }
-            return date
+        func parameter<Value>(_ name: String, _ parse: (String) -> Value?) throws -> Value? {
+            guard let text = request.uri.queryParameters.get(name) else { return nil }
+            guard let value = parse(text) else { throw HTTPError(.badRequest) }
+            return value
         }
-        return try await local.findBookmarks(url: request.uri.queryParameters.get("url"), before: before).collect()
+        return try await local.findBookmarks(
+            url: parameter("url") { $0 }, before: parameter("before") { try? Date($0, strategy: .iso8601) },
+            id: parameter("id") { Int($0) }, after: parameter("after") { $0 },
+            sort: parameter("sort", BookmarkOrder.init) ?? .newest
+        ).collect()
     }
     router.get("bookmarks/:id") { _, context in
         let id = try context.parameters.require("id", as: Int.self)

@@ -8,10 +8,16 @@ SELECT * FROM bookmark WHERE id = :id;
 SELECT * FROM bookmark ORDER BY created DESC LIMIT :count;
 
 -- name: findBookmarks :many
--- The newest bookmarks that pass the filters. A filter that is `nil` is not sent.
+-- A page of bookmarks in the chosen order. A filter that is `nil` is not sent.
+-- The next page starts after the last row: at `before` and `id` for the newest, or at `after` for the order by URL.
+-- param: sort BookmarkOrder
+-- param: id Int?
 SELECT * FROM bookmark
-WHERE (:url IS NULL OR url = :url) AND (:before IS NULL OR created < :before)
-ORDER BY created DESC LIMIT 20;
+WHERE (:url IS NULL OR url = :url)
+    AND (:before IS NULL OR (created, id) < (:before, :id))
+    AND (:after IS NULL OR url > :after)
+ORDER BY CASE WHEN :sort = 'newest' THEN created END DESC, CASE WHEN :sort = 'url' THEN url END, id DESC
+LIMIT 20;
 
 -- name: deleteBookmark :execrows
 DELETE FROM bookmark WHERE id = :id;
