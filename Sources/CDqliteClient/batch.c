@@ -35,10 +35,7 @@ int dqlite_client_batch_new(dqlite_client *client, dqlite_client_batch **batch) 
 }
 
 static void forget_outputs(dqlite_client_batch *batch) {
-    while (batch->output_count > 0) {
-        Dqlite__RowsResponse *rows = batch->outputs[--batch->output_count].rows;
-        if (rows) dqlite__rows_response__free_unpacked(rows, NULL);
-    }
+    while (batch->output_count > 0) dqlc_rows_free(batch->outputs[--batch->output_count].rows);
     free(batch->outputs);
     batch->outputs = NULL;
     batch->row.part = NULL;
@@ -103,7 +100,7 @@ int dqlite_client_batch_add(dqlite_client_batch *batch, const dqlite_client_stmt
 }
 
 // Adds the output in one row of the result.
-static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, size_t *memory) {
+static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, struct dqlc_budget *budget) {
     dqlite_client *client = batch->client;
     if (batch->output_count == batch->count || row[CHANGES]->kind_case != DQLITE__VALUE__KIND_INTEGER ||
         row[ROWID]->kind_case != DQLITE__VALUE__KIND_INTEGER) {
@@ -112,7 +109,7 @@ static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, size_t *m
     struct output *output = &batch->outputs[batch->output_count++];
     *output = (struct output){row[CHANGES]->integer, row[ROWID]->integer, NULL};
     if (row[ROWS]->kind_case != DQLITE__VALUE__KIND_BLOB) return DQLITE_CLIENT_OK;
-    output->rows = dqlc_rows_decode(&row[ROWS]->blob, memory);
+    output->rows = dqlc_rows_decode(row[ROWS]->blob.data, row[ROWS]->blob.len, budget);
     if (output->rows) return dqlc_check_rows(client, output->rows, output->rows->n_columns);
     // Further parts may be on their way.
     dqlc_disconnect(client);
@@ -123,11 +120,11 @@ static int add_output(dqlite_client_batch *batch, Dqlite__Value **row, size_t *m
 
 // Reads the result whose first part has arrived.
 static int receive_outputs(dqlite_client_batch *batch, Dqlite__Response *part) {
-    for (size_t memory = MAXIMUM_ROWS;;) {
+    for (struct dqlc_budget budget = {.bytes = MAXIMUM_ROWS};;) {
         const Dqlite__RowsResponse *rows = part->rows;
         int status = dqlc_check_rows(batch->client, rows, COLUMNS);
         for (size_t start = 0; status == DQLITE_CLIENT_OK && start < rows->n_values; start += COLUMNS) {
-            status = add_output(batch, rows->values + start, &memory);
+            status = add_output(batch, rows->values + start, &budget);
         }
         bool continues = rows->more;
         dqlc_response_free(part);

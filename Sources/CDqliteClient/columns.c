@@ -32,8 +32,8 @@ int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column) {
     return !value || value->kind_case == DQLITE__VALUE__KIND__NOT_SET ? DQLITE_CLIENT_NULL : (int)value->kind_case;
 }
 
-// Returns the text of a number, or NULL without memory. The value keeps it as an unknown field, which protobuf-c frees
-// with the row. No field from a node can pass for it, because each of those has a length.
+// Returns the text of a number, or NULL without memory. The value keeps it as an unknown field, which is freed with
+// the row. No field from a node can pass for it, because each of those has a length.
 static const char *text_of_number(Dqlite__Value *value) {
     ProtobufCMessage *message = &value->base;
     ProtobufCMessageUnknownField *fields = message->unknown_fields;

@@ -195,10 +195,23 @@ int dqlc_link_advance(struct dqlc_link *link, Dqlite__Response **response, struc
 // Writes as much of the output as the socket accepts. Returns false if the connection is broken.
 bool dqlc_link_flush(struct dqlc_link *link);
 struct pollfd dqlc_link_pollfd(const struct dqlc_link *link);
-// Every bytes field of a response is followed by a NUL, and all of its parts come from malloc().
+
+// MARK: decode.c
+
+// Decoding turns 2 bytes into a value of up to 100 bytes, so a limit on the envelope alone does not bound the memory.
+struct dqlc_budget {
+    size_t bytes;
+    bool is_out_of_memory;
+};
+
+// Both subtract their memory from the budget, and return NULL if the message is invalid or too large. Each bytes field
+// is followed by a NUL. All parts but the values of rows come from malloc(), so a caller can take them out.
+Dqlite__Response *dqlc_response_decode(const uint8_t *bytes, size_t size, struct dqlc_budget *budget);
+Dqlite__RowsResponse *dqlc_rows_decode(const uint8_t *bytes, size_t size, struct dqlc_budget *budget);
+// Returns whether the values share one allocation.
+bool dqlc_rows_have_block(const Dqlite__RowsResponse *rows);
 void dqlc_response_free(Dqlite__Response *response);
-// Decodes rows in the same way, and subtracts their size from `*memory`. Returns NULL if they are invalid or too large.
-Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t *memory);
+void dqlc_rows_free(Dqlite__RowsResponse *rows);
 
 // MARK: sql.c
 

@@ -92,42 +92,6 @@ bool dqlc_link_flush(struct dqlc_link *link) {
     return true;
 }
 
-// Decoding turns 2 bytes into a value of about 100 bytes, so a limit on the envelope alone does not bound the memory.
-struct budget {
-    size_t bytes;
-    bool is_out_of_memory;
-};
-
-// Adds a NUL to each allocation, so that programs can use text as a C string without a copy.
-static void *allocate(void *context, size_t size) {
-    enum { OVERHEAD = 16 };
-    struct budget *budget = context;
-    if (budget->bytes < OVERHEAD || size > budget->bytes - OVERHEAD) return NULL;
-    budget->bytes -= size + OVERHEAD;
-    char *bytes = malloc(size + 1);
-    if (bytes) bytes[size] = 0;
-    if (!bytes) budget->is_out_of_memory = true;
-    return bytes;
-}
-
-static void deallocate(void *context, void *bytes) {
-    (void)context;
-    free(bytes);
-}
-
-void dqlc_response_free(Dqlite__Response *response) {
-    ProtobufCAllocator allocator = {allocate, deallocate, NULL};
-    if (response) dqlite__response__free_unpacked(response, &allocator);
-}
-
-Dqlite__RowsResponse *dqlc_rows_decode(const ProtobufCBinaryData *bytes, size_t *memory) {
-    struct budget budget = {.bytes = *memory};
-    ProtobufCAllocator allocator = {allocate, deallocate, &budget};
-    Dqlite__RowsResponse *rows = dqlite__rows_response__unpack(&allocator, bytes->len, bytes->data);
-    *memory = budget.bytes;
-    return rows;
-}
-
 static int decode(struct dqlc_link *link, Dqlite__Response **response, struct dqlc_error *error) {
     struct dqlc_buffer *input = &link->input;
     size_t available = input->end - input->start, size = 0, prefix = 0;
@@ -145,9 +109,8 @@ static int decode(struct dqlc_link *link, Dqlite__Response **response, struct dq
     }
     if (available - prefix < size) return DQLC_AGAIN;
 
-    struct budget budget = {.bytes = 2 * size + 128 * (size_t)DQLC_WINDOW};
-    ProtobufCAllocator allocator = {allocate, deallocate, &budget};
-    Dqlite__Response *decoded = dqlite__response__unpack(&allocator, size, input->bytes + input->start + prefix);
+    struct dqlc_budget budget = {.bytes = 2 * size + 128 * (size_t)DQLC_WINDOW};
+    Dqlite__Response *decoded = dqlc_response_decode(input->bytes + input->start + prefix, size, &budget);
     if (budget.is_out_of_memory && !decoded) return dqlc_fail_memory(error);
     if (!decoded) return dqlc_fail(error, DQLITE_CLIENT_PROTOCOL_ERROR, "cannot decode a response");
     link->response_size = prefix + size;

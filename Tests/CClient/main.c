@@ -69,6 +69,7 @@ static int open_files(void) {
 int main(int argc, char **argv) {
     int files = open_files();
     if (argc == 2 && strcmp(argv[1], "mocks") == 0) {
+        test_decoding();
         test_mocks();
         test_polling();
     } else if (argc == 3 && strcmp(argv[1], "tokens") == 0) {

@@ -31,6 +31,7 @@ void pause_briefly(void);
 // Asks run.py for a fault or its repair, and waits until it is done.
 void command(const char *verb, const char *address);
 
+void test_decoding(void);
 void test_mocks(void);
 void test_polling(void);
 void test_statements(const char *addresses);
