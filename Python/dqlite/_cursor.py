@@ -70,6 +70,9 @@ class Cursor:
     _run: object = None
     _transaction: Transaction | None = None
     _follows_write = _has_given_row = False
+    # Whether a failed fetch has lost rows, so that the end of the others is not the end of the result.
+    _has_lost_rows = False
+    _columns: _Columns | None = None
 
     def __init__(self, connection: Connection, /) -> None:
         self.connection = connection
@@ -157,7 +160,12 @@ class Cursor:
         return self
 
     def __next__(self) -> Any:
-        if not self._has_rows():
+        connection, transaction = self.connection, self._transaction
+        # _has_rows() takes the lock, which costs more than the row. It has nothing to do unless one of these holds.
+        if (
+            not self._rows or self._is_closed or connection._is_closed or self._run is not connection._run
+            or (transaction is not None and transaction.is_rolled_back)
+        ) and not self._has_rows():
             raise StopIteration
         self._has_given_row = True
         return self.row_factory(self, self._rows.pop()) if self.row_factory else self._rows.pop()
@@ -171,29 +179,13 @@ class Cursor:
     def fetchall(self) -> list[Any]:
         """Returns the remaining rows. If those are all, a query outside a transaction survives a failover."""
         rows: list[Any] = []
-        deadline = None
-        while self._has_rows():
-            rows += reversed(self._rows)
-            self._rows = []
-            if not self._remainder or self._has_given_row or self._transaction:
-                continue
-            with self.connection._lock:
-                # After another statement, the query would no longer return the rows as of its start.
-                if not (query := self._remainder).handle.is_arriving():
-                    continue
-                try:
-                    self._fetch(query)
-                except OperationalError as error:
-                    deadline = deadline or time.monotonic() + self.connection._call_limit
-                    if not (error.is_temporary and self.connection._owns(error) and time.monotonic() < deadline):
-                        raise
-                    rows.clear()
-                    self._fetch(query)
-                    # A library may have read the description, and would take the values for those of other columns.
-                    if query.handle.description() != self.description:
-                        self._rows, self._remainder = [], None
-                        raise
-        return [self.row_factory(self, row) for row in rows] if self.row_factory else rows
+        try:
+            self._take_all(rows)
+            return [self.row_factory(self, row) for row in rows] if self.row_factory else rows
+        except BaseException:
+            if rows:
+                self._lose_rows()
+            raise
 
     def close(self) -> None:
         self._is_closed, self._rows, self._remainder = True, [], None
@@ -214,7 +206,7 @@ class Cursor:
         self._check_open()
         self.connection._check_caller()
         self._rows, self._remainder, self.description, self.rowcount = [], None, None, -1
-        self._has_given_row = self.connection._is_interrupted = False
+        self._has_given_row = self._has_lost_rows = self.connection._is_interrupted = False
 
     def _prepare(self, sql: str) -> Statement | None:
         """Returns None if nothing is left to do."""
@@ -280,9 +272,39 @@ class Cursor:
                 connection._note(error, may_commit=statement.verb not in CHANGING_VERBS)
             raise
 
+    def _take_all(self, rows: list[tuple[Any, ...]]) -> None:
+        """Moves the remaining rows into an empty list."""
+        deadline = None
+        while self._has_rows():
+            rows += reversed(self._rows)
+            self._rows = []
+            if not self._remainder or self._has_given_row or self._transaction:
+                continue
+            with self.connection._lock:
+                # After another statement, the query would no longer return the rows as of its start.
+                if not (query := self._remainder).handle.is_arriving():
+                    continue
+                try:
+                    self._fetch(query)
+                except OperationalError as error:
+                    deadline = deadline or time.monotonic() + self.connection._call_limit
+                    if not (error.is_temporary and self.connection._owns(error) and time.monotonic() < deadline):
+                        raise
+                    rows.clear()
+                    self._fetch(query)
+                    # A library may have read the description, and would take the values for those of other columns.
+                    if query.handle.description() != self.description:
+                        self._lose_rows()
+                        raise
+
+    def _lose_rows(self) -> None:
+        self._rows, self._remainder, self._has_lost_rows = [], None, True
+
     def _has_rows(self) -> bool:
         self._check_open()
         if not self._rows and not self._remainder:
+            if self._has_lost_rows:
+                raise OperationalError("an earlier fetch has failed, so the cursor lacks the rest of its rows")
             return False
         with self.connection._lock:
             if self._run is not self.connection._run and (self._run or self.connection._is_repeatable):
@@ -299,7 +321,7 @@ class Cursor:
     def _fetch(self, query: Statement) -> None:
         """Receives the next rows. Call this with the lock."""
         # After an error, the statement would start again.
-        self._remainder = None
+        self._lose_rows()
         try:
             self._rows, has_more, _, _ = query.handle.fetch()
         except UnicodeDecodeError as cause:
@@ -311,27 +333,49 @@ class Cursor:
             if self._transaction:
                 self._transaction.remove(query)
             self.connection._put_back(query)
+        self._has_lost_rows = False
+
+
+class _Columns:
+    """The names of a result, which all its rows share."""
+
+    def __init__(self, description: tuple[tuple[Any, ...], ...]) -> None:
+        self.description = description
+        self.names: list[str] = [column[0] for column in description]
+        # Has each name as it is, and in lowercase. If several differ only in case, the first column counts.
+        self.indexes: dict[str, int] = {}
+        for index, name in enumerate(self.names):
+            self.indexes[name] = self.indexes.setdefault(name.lower(), index)
 
 
 @Sequence.register
 class Row:
     """A row factory like sqlite3.Row: a column can be selected by its index, or by its name in any case."""
 
-    __slots__ = "_description", "_values"
+    __slots__ = "_columns", "_values"
 
     def __init__(self, cursor: Cursor, values: tuple[Any, ...], /) -> None:
-        self._description, self._values = cursor.description or (), values
+        description = cursor.description or ()
+        columns: _Columns | None = getattr(cursor, "_columns", None)
+        if columns is None or columns.description is not description:
+            columns = _Columns(description)
+            if isinstance(cursor, Cursor):
+                cursor._columns = columns
+        self._columns = columns
+        self._values = values
 
     def keys(self) -> list[str]:
-        return [column[0] for column in self._description]
+        return self._columns.names.copy()
 
     def __getitem__(self, key: int | slice | str) -> Any:
         if not isinstance(key, str):
             return self._values[key]
-        for column, value in zip(self._description, self._values, strict=True):
-            if column[0].lower() == key.lower():
-                return value
-        raise IndexError(f"the row has no column {key}")
+        indexes = self._columns.indexes
+        if key in indexes:
+            return self._values[indexes[key]]
+        if (index := indexes.get(key.lower())) is None:
+            raise IndexError(f"the row has no column {key}")
+        return self._values[index]
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self._values)
@@ -340,10 +384,12 @@ class Row:
         return len(self._values)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Row) and (self._description, self._values) == (other._description, other._values)
+        if not isinstance(other, Row):
+            return False
+        return (self._columns.description, self._values) == (other._columns.description, other._values)
 
     def __hash__(self) -> int:
-        return hash((self._description, self._values))
+        return hash((self._columns.description, self._values))
 
     def __repr__(self) -> str:
         return f"Row({', '.join(f'{name}={value!r}' for name, value in zip(self.keys(), self, strict=True))})"
