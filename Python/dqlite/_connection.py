@@ -390,6 +390,11 @@ class Connection:
             return False
         return not self._transaction.has_written and self.in_transaction
 
+    def _can_batch_rows(self) -> bool:
+        """Returns whether a transaction is open, on a leader whose limits let many rows share a request."""
+        with self._lock:
+            return self._client.can_batch_rows()
+
     # The rest is for cursors, which hold the lock.
 
     def _put_back(self, statement: Statement) -> None:

@@ -20,6 +20,7 @@ from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
 
+from ._inserts import join_inserts
 from ._statement import first_word, only_reads
 
 __all__ = ["Dialect", "read", "write"]
@@ -187,6 +188,12 @@ class Dialect(SQLiteDialect):
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, (), context)
+
+    def _deliver_insertmanyvalues_batches(self, *arguments: Any) -> Iterator[Any]:
+        # The first arguments depend on the version of SQLAlchemy.
+        *_, cursor, _, _, _, context = arguments
+        singles = super()._deliver_insertmanyvalues_batches(*arguments)  # type: ignore[no-untyped-call]
+        return join_inserts(singles, cursor, context)
 
     # Between transactions, a connection has the default mode of sqlite3, which event listeners and pings expect.
 

@@ -34,7 +34,7 @@ class _Connection:
 
     # Reading these never waits.
     _PLAIN = frozenset(["autocommit", "isolation_level", "timeout", "_call_limit", "_owns"])
-    _METHODS = frozenset(["commit", "rollback", "reset_session"])
+    _METHODS = frozenset(["commit", "rollback", "reset_session", "_can_batch_rows"])
     _worker: Worker
 
     def __init__(self, connection: dqlite.Connection) -> None:

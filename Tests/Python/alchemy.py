@@ -21,6 +21,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "Tests/Harnesses/Support"))
 import alchemy_async  # noqa: E402
 import alchemy_dialect  # noqa: E402
+import alchemy_inserts  # noqa: E402
 import alchemy_suite  # noqa: E402
 import alchemy_workers  # noqa: E402
 from link import Link  # noqa: E402
@@ -31,7 +32,7 @@ def test_dialect(program):
     with local_nodes(program) as (node,), Link(node.port) as link:
         node.start("--advertise", link.address)
         alchemy_dialect.link = link
-        modules = [alchemy_dialect, alchemy_async]
+        modules = [alchemy_dialect, alchemy_inserts, alchemy_async]
         tests = unittest.TestSuite(map(unittest.defaultTestLoader.loadTestsFromModule, modules))
         assert unittest.TextTestRunner(warnings="error").run(tests).wasSuccessful()
         test_manual(link.address)

@@ -1,0 +1,191 @@
+"""Tests of INSERTs whose IDs SQLite chooses, with the node and the link of alchemy_dialect."""
+
+import asyncio
+import itertools
+import sqlite3
+import threading
+import unittest
+from typing import Any
+
+import alchemy_dialect
+from local_nodes import wait_until
+from sqlalchemy import Engine, create_engine, event, exc, func, insert, select, text
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
+
+import dqlite
+from dqlite.sqlalchemy import write
+
+LARGEST = 2**63 - 1
+PLAIN = "CREATE TABLE item (id INTEGER PRIMARY KEY, name UNIQUE);"
+RANDOM = "NOT NULL DEFAULT (random())"
+# The first row gets 1 as its key and as its rowid. Later keys descend.
+FALLING = "DEFAULT (1 - last_insert_rowid())"
+# In each of these, the order of the IDs need not be that of the rows.
+UNORDERED = [
+    f"{PLAIN} INSERT INTO item VALUES ({LARGEST}, 'largest')",
+    f"{PLAIN} INSERT INTO item VALUES ({LARGEST - 10}, 'almost the largest')",
+    f"CREATE TABLE item (id BIGINT PRIMARY KEY {RANDOM}, name)",
+    f"CREATE TABLE item (id BIGINT PRIMARY KEY {FALLING}, name)",
+    f"CREATE TABLE item (id INTEGER PRIMARY KEY DESC {FALLING}, name)",
+    f"CREATE TABLE item (id INTEGER PRIMARY KEY {RANDOM}, name) WITHOUT ROWID",
+    f"CREATE TABLE item (id INTEGER {FALLING}, name, PRIMARY KEY (id, name))",
+    f"CREATE TABLE item (id INTEGER {FALLING}, name)",
+    f"CREATE TABLE item (other INTEGER PRIMARY KEY, id {FALLING}, name)",
+    f"{PLAIN} CREATE TEMP TABLE item (id INTEGER PRIMARY KEY, name); INSERT INTO item VALUES ({LARGEST}, 'largest')",
+    *(f"""{PLAIN} CREATE {kind} TRIGGER jump AFTER INSERT ON ITEM WHEN new.name = '5'
+          BEGIN INSERT INTO item VALUES ({LARGEST}, 'largest'); END""" for kind in ("", "TEMP")),
+]
+numbers = itertools.count()
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Item(Base):
+    __tablename__ = "item"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    name: Mapped[str]
+
+
+def new_items(count: int) -> list[Item]:
+    return [Item(name=str(number)) for number in range(count)]
+
+
+class Inserts(unittest.TestCase):
+    def start(self, schema: str = PLAIN, **options: Any) -> Engine:
+        """Returns an engine for a new database. Its only connection has run the schema."""
+        self.link, self.database = alchemy_dialect.link, f"inserts{next(numbers)}"
+        engine = create_engine(f"sqlite+dqlite://{self.link.address}/{self.database}?timeout=60", **options)
+        self.addCleanup(engine.dispose)
+        with engine.connect() as connection:
+            connection.connection.executescript(schema)
+        self.record(engine)
+        return engine
+
+    def record(self, engine: Engine) -> None:
+        self.statements: list[str] = []
+        event.listen(engine, "before_cursor_execute", lambda *arguments: self.statements.append(arguments[2]))
+
+    def flush(self, session: Session, items: list[Item]) -> int:
+        """Checks that each object gets the ID of its row, and returns the number of statements."""
+        session.connection()
+        self.statements.clear()
+        session.add_all(items)
+        session.flush()
+        count = len(self.statements)
+        stored = dict(session.execute(select(Item.name, Item.id)).all())
+        self.assertEqual([item.id for item in items], [stored[item.name] for item in items])
+        return count
+
+    def test_many_objects_take_three_statements(self) -> None:
+        for schema, level in [
+            (PLAIN, "SERIALIZABLE"), (PLAIN, "READ COMMITTED"),
+            ("CREATE TABLE Item (ID integer PRIMARY KEY AUTOINCREMENT, name)", "SERIALIZABLE"),
+            (f"CREATE TABLE item (id INTEGER {RANDOM}, name, PRIMARY KEY (id DESC))", "SERIALIZABLE"),
+            (f"{PLAIN} INSERT INTO item VALUES (-700, 'negative')", "SERIALIZABLE"),
+        ]:
+            with self.subTest(schema), Session(self.start(schema, isolation_level=level)) as session:
+                self.assertEqual(self.flush(session, new_items(1500)), 3)
+        self.assertEqual(write(self.start(), lambda session: self.flush(session, new_items(1500))), 3)
+
+    def test_the_dialect_for_asyncio_does_the_same(self) -> None:
+        async def run(schema: str, count: int) -> int:
+            engine = create_async_engine(self.start(schema).url.set(drivername="sqlite+dqlite_async"))
+            self.record(engine.sync_engine)
+            try:
+                async with AsyncSession(engine) as session:
+                    return await session.run_sync(self.flush, new_items(count))
+            finally:
+                await engine.dispose()
+
+        for schema, count, expected in (PLAIN, 1500, 3), (UNORDERED[1], 20, 21):
+            self.assertEqual(asyncio.run(run(schema, count)), expected)
+
+    def test_other_tables_get_their_rows_one_by_one(self) -> None:
+        for schema, count in itertools.product(UNORDERED, (3, 20)):
+            with self.subTest(schema), Session(self.start(schema)) as session:
+                self.assertGreaterEqual(self.flush(session, new_items(count)), count)
+
+    def test_explicit_ids_can_be_mixed_in(self) -> None:
+        items = new_items(60)
+        items[20].id, items[40].id = 1000, LARGEST
+        with Session(self.start()) as session:
+            self.flush(session, items)
+
+    def test_results_are_those_of_sqlite3(self) -> None:
+        table = Item.__table__
+        plain = insert(table).returning(table.c.name, table.c.id, sort_by_parameter_order=True)
+        rows = [{"name": str(number % 17)} for number in range(30)]
+        loose = PLAIN.replace("UNIQUE", "")
+        view = """CREATE TABLE base (id INTEGER PRIMARY KEY, name); CREATE VIEW item AS SELECT * FROM base;
+            CREATE TRIGGER own INSTEAD OF INSERT ON item BEGIN INSERT INTO base (name) VALUES (new.name); END"""
+        for schema, statement, parameters in [
+            (loose, plain, rows), (view, plain, rows),
+            (PLAIN.replace("UNIQUE", "UNIQUE ON CONFLICT IGNORE"), plain, rows),
+            (PLAIN.replace("UNIQUE", "UNIQUE ON CONFLICT REPLACE"), plain, rows),
+            (PLAIN, plain.prefix_with("OR IGNORE"), rows), (PLAIN, plain.prefix_with("OR REPLACE"), rows),
+            (loose, plain, [{"id": 100 - number if number % 2 else None, "name": "a"} for number in range(30)]),
+            (loose, plain.values(name=select(func.count(table.c.id)).scalar_subquery()), [{}] * 30),
+            (loose, plain.returning(table.c.name + "?"), rows),
+            (loose, insert(table).returning(table.c.name, sort_by_parameter_order=True), rows),
+        ]:
+            reference = sqlite3.connect(":memory:")
+            self.addCleanup(reference.close)
+            reference.executescript(schema)
+            results = []
+            for engine in self.start(schema), create_engine("sqlite://", creator=lambda own=reference: own):
+                with engine.begin() as connection:
+                    returned = connection.execute(statement, parameters).all()
+                    results.append((returned, connection.execute(select(table)).all()))
+            self.assertEqual(*results, f"{schema} {statement}")
+
+    def test_large_values_and_a_page_size_split_the_rows(self) -> None:
+        with Session(self.start()) as session:
+            items = [Item(name=f"{number}{'x' * 300_000}") for number in range(10)]
+            self.assertEqual(self.flush(session, items), 2 + 3)
+        with Session(self.start(insertmanyvalues_page_size=10)) as session:
+            self.assertEqual(self.flush(session, new_items(41)), 2 + 4)
+
+    def test_autocommit_keeps_the_rows_before_an_error(self) -> None:
+        with self.start(isolation_level="AUTOCOMMIT").connect() as connection:
+            statement = insert(Item).returning(Item.id, sort_by_parameter_order=True)
+            with self.assertRaises(exc.IntegrityError):
+                connection.execute(statement, [{"name": str(number % 17)} for number in range(30)])
+            self.assertEqual(connection.scalar(select(func.count(Item.id))), 17)
+
+    def test_a_flush_waits_for_the_write_lock(self) -> None:
+        def commit() -> None:
+            wait_until(lambda: any(b"the first" in request for request in self.link.requests))
+            other.commit()
+
+        with Session(self.start()) as session:
+            other = dqlite.connect(self.link.address, self.database, timeout=60)
+            self.addCleanup(other.close)
+            other.execute("INSERT INTO item (name) VALUES ('other')")
+            thread = threading.Thread(target=commit)
+            thread.start()
+            self.flush(session, [Item(name="the first"), *new_items(20)])
+            thread.join()
+
+    def test_the_session_still_survives_a_failover(self) -> None:
+        engine = self.start()
+        with engine.connect() as connection, Session(connection) as session:
+            self.flush(session, new_items(20))
+            session.commit()
+            self.link.cut()
+            self.assertEqual(connection.scalar(select(func.count(Item.id))), 20)
+
+    def test_unexpected_ids_fail_and_leave_no_rows(self) -> None:
+        def spoil(connection: Any, cursor: Any, statement: str, *_: object) -> None:
+            if "), (" in statement:
+                cursor.connection.execute(f"INSERT INTO item VALUES ({LARGEST}, 'largest')")
+
+        engine = self.start()
+        event.listen(engine, "before_cursor_execute", spoil)
+        with engine.begin() as connection:
+            statement = insert(Item).returning(Item.id, sort_by_parameter_order=True)
+            with self.assertRaisesRegex(exc.InvalidRequestError, "consecutive IDs"):
+                connection.execute(statement, [{"name": str(number)} for number in range(20)])
+            self.assertEqual(connection.scalars(text("SELECT name FROM item ORDER BY id")).all(), ["0", "largest"])
