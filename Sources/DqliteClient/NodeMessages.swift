@@ -8,6 +8,8 @@ extension DqliteError {
         case unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload, tooLong
         /// The node is stopping, or replacing its databases.
         case engineClosed
+        /// The client has not sent the request.
+        case requestTooLarge
     }
 
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its

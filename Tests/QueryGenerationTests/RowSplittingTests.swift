@@ -17,12 +17,14 @@ import Testing
         "CREATE TRIGGER g AFTER \(event) BEGIN \(body); END;"
     }
 
-    private func code(_ schema: String, _ sql: String) throws -> String {
+    /// Returns the generated code, and the warnings about large calls.
+    private func generate(_ schema: String, _ sql: String) throws -> (code: String, warnings: [String]) {
         let result = QueryGeneration(
             migrations: [SourceFile(path: "1_schema.sql", text: schema)],
             queries: [SourceFile(path: "query.sql", text: "-- name: run :exec\n-- values: many\n\(sql);\n")])
         let code = result.files.first { $0.name == QueryGeneration.outputName("query") }
-        return try #require(code?.text, "\(result.diagnostics)")
+        let warnings: [String] = result.diagnostics.map(\.message).filter { $0.contains("accept: rows") }
+        return (try #require(code?.text, "\(result.diagnostics)"), warnings)
     }
 
     private static let allowed: [(String, String)] = [
@@ -33,6 +35,16 @@ import Testing
         (table("b TEXT CHECK (b IS date(b))"), insert),
         (table("b INT REFERENCES t DEFERRABLE INITIALLY DEFERRED"), insert),
         (child + trigger("UPDATE t SET b = (SELECT max(b) FROM t) WHERE id = new.id"), insert),
+        (plain, "INSERT INTO t (a, b) VALUES (:a, datetime())"),
+        (table("b TEXT DEFAULT CURRENT_TIMESTAMP"), insert),
+        (plain + trigger("UPDATE t SET b = date() WHERE id = last_insert_rowid()"), insert),
+    ]
+
+    private static let deferring: [(String, String)] = [
+        (table("b INT REFERENCES t ON DELETE RESTRICT"), insert),
+        (table("b INT REFERENCES t NOT DEFERRABLE INITIALLY DEFERRED"), insert),
+        (child, "REPLACE INTO t (id, a) VALUES (:id, :a)"),
+        (child + trigger("INSERT INTO c VALUES (new.a)"), insert),
     ]
 
     private static let refused: [(String, String, String)] = [
@@ -40,29 +52,37 @@ import Testing
         (plain, insert + " ON CONFLICT DO UPDATE SET b = (SELECT max(b) FROM t)", "a subquery"),
         (child, "INSERT INTO t (a, id) VALUES (:a, 1 IN c)", "a subquery"),
         (plain, "WITH n AS (SELECT 1) " + insert, "it does not begin"),
-        (plain, "INSERT INTO t (a, b) VALUES (:a, datetime())", "datetime could"),
-        (table("b TEXT DEFAULT CURRENT_TIMESTAMP"), insert, "current_timestamp could"),
-        (plain + trigger("UPDATE t SET b = date() WHERE id = new.id"), insert, "date could"),
         (
-            child + trigger("SELECT time()", "UPDATE ON c"), insert + " ON CONFLICT DO UPDATE SET id = -id",
-            "time could"
+            child + trigger("SELECT changes()", "UPDATE ON c"), insert + " ON CONFLICT DO UPDATE SET id = -id",
+            "changes()"
         ),
         (plain, "INSERT INTO t (a, id) VALUES (:a, last_insert_rowid() + 2)", "last_insert_rowid()"),
         (plain, "INSERT OR FAIL INTO t (a) VALUES (:a)", "FAIL keeps"),
         (table("UNIQUE (a) ON CONFLICT FAIL"), insert, "FAIL keeps"),
         (plain + trigger("SELECT RAISE(FAIL, 'no') WHERE new.a < 0"), insert, "FAIL keeps"),
-        (table("b INT REFERENCES t"), insert, "a foreign key of t"),
-        (table("b INT REFERENCES t NOT DEFERRABLE INITIALLY DEFERRED"), insert, "a foreign key of t"),
-        (child, "REPLACE INTO t (id, a) VALUES (:id, :a)", "a foreign key of c"),
-        (child + trigger("INSERT INTO c VALUES (new.a)"), insert, "a foreign key of c"),
     ]
 
     @Test(arguments: allowed) func independentRowsAreSplit(schema: String, sql: String) throws {
-        #expect(try self.code(schema, sql).contains("query.allowSplitting()"))
+        let (code, warnings) = try self.generate(schema, sql)
+        #expect(code.contains("query.finishRows()") && warnings.isEmpty)
+    }
+
+    @Test(arguments: deferring) func keysAreDeferredIfARowCanNeedALaterOne(schema: String, sql: String) throws {
+        let (code, warnings) = try self.generate(schema, sql)
+        #expect(code.contains("query.finishRows(deferringKeys: true)") && warnings.isEmpty)
+    }
+
+    @Test func restrictPreventsDeferredKeys() throws {
+        let schema: String = Self.table("b INT REFERENCES t ON DELETE RESTRICT")
+        let sql = "REPLACE INTO t (id, a) VALUES (:id, :a)"
+        let (code, warnings) = try self.generate(schema, sql)
+        #expect(code.contains("query.finishRows()") && warnings.first?.contains("RESTRICT") == true)
+        #expect(try self.generate(schema, "-- accept: rows\n" + sql).warnings.isEmpty)
     }
 
     @Test(arguments: refused) func refusalNamesItsReason(schema: String, sql: String, reason: String) throws {
-        let code = try self.code(schema, sql)
-        #expect(code.contains("because: \"" + reason) && !code.contains("allowSplitting"))
+        let (code, warnings) = try self.generate(schema, sql)
+        #expect(code.contains("because: \"" + reason) && !code.contains("manyRows"))
+        #expect(warnings.count == 1 && warnings[0].contains(reason))
     }
 }

@@ -118,7 +118,7 @@ struct ManyRowsTests {
         }
     }
 
-    @Test func deferredKeyCanReferToALaterPart() async throws {
+    @Test func rowWithTheCurrentTimeCanReferToALaterPart() async throws {
         try await self.with { database in
             let count = try await database.addChain((1...16_384).map { ($0, 16_384) })
             #expect(count == 16_384)

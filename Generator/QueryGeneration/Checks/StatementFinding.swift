@@ -19,4 +19,6 @@ enum StatementFinding: String {
     case changes
     /// SQLite reads an invisible character as a letter.
     case invisible
+    /// A large call with `-- values: many` can fail. This is only a warning.
+    case rows
 }

@@ -107,7 +107,8 @@ struct FunctionCode {
         self.writeParts(query, &file)
         if !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
         switch self.function.splitting {
-        case .allowed: file.line("\(query).allowSplitting()")
+        case .allowed, .checkingEachPart: file.line("\(query).finishRows()")
+        case .deferringKeys: file.line("\(query).finishRows(deferringKeys: true)")
         case .refused(let reason):
             file.line("\(query).refuseSplitting(")
             file.indented { $0.line("because: \(SwiftFile.quoted(reason)))") }
@@ -139,7 +140,8 @@ struct FunctionCode {
                 file.line("\(query).append(list: \(SwiftName.escaped(parameter.name))\(conversion))")
             case .rows(let group, let parameters, let ifEmpty):
                 let arguments = "\(SwiftFile.quoted(group)), ifEmpty: \(SwiftFile.quoted(ifEmpty))"
-                file.line("\(query).append(rows: \(self.free("rows")), \(arguments)) { bindings, row in")
+                let label = self.function.splitting?.isRefused == false ? "manyRows" : "rows"
+                file.line("\(query).append(\(label): \(self.free("rows")), \(arguments)) { bindings, row in")
                 file.indented { file in
                     for index in parameters {
                         let value = self.argument(index) {

@@ -60,7 +60,7 @@ struct QueryAnalyzer {
         ValueChecks(statement: traced, scratch: self.columnChecks.scratch).report(
             checksForms: !isReported, &diagnostics)
         if let request = Amounts(traced)?.complete(&function).first { throw request }
-        function.splitting = RowSplitting(query, in: self.indexed.database)
+        function.splitting = RowSplitting(query, in: self.indexed.database, &diagnostics)
         forms.apply(to: &function)
         function.parts = try OptionalFilters.parts(of: function, query, in: self.indexed.database)
         if !query.allowsScan { try self.checkPlans(of: function, forms, inference, &diagnostics) }

@@ -1,63 +1,82 @@
 /// Whether a function with `-- values: many` may send its rows in several statements.
 ///
 /// SQLite inserts rows one by one anyway. Several statements differ from one only in what SQLite does once for each
-/// statement: it reads the clock, runs a subquery, checks foreign keys, counts changes, and undoes a failure.
-enum RowSplitting {
+/// statement: it runs a subquery, checks foreign keys, counts changes, and undoes a failure. It also reads the clock,
+/// but no import depends on having a single time.
+enum RowSplitting: Equatable {
     case allowed
+    /// A row can refer to a later part, so the client may have to check the foreign keys at the end.
+    case deferringKeys
+    /// The same holds for a key of this table, but deferred keys would turn off an action RESTRICT.
+    case checkingEachPart(table: String)
     case refused(reason: String)
 
-    /// Each of these can read the clock, because its argument can be "now".
-    private static let timeFunctions: Set<String> = [
-        "current_date", "current_time", "current_timestamp", "date", "datetime", "julianday", "strftime", "time",
-        "timediff", "unixepoch",
-    ]
-    private static let countingFunctions: Set<String> = ["changes", "total_changes", "last_insert_rowid"]
+    var isRefused: Bool { if case .refused = self { true } else { false } }
 
-    /// Returns `nil` if the statement repeats no rows.
-    init?(_ query: Query, in database: Database) {
-        guard query.manyValuesOffset != nil else { return nil }
+    /// Returns `nil` if the statement repeats no rows. Warns if a large call can fail although one statement would not.
+    init?(_ query: Query, in database: Database, _ diagnostics: inout Diagnostics) {
+        guard let offset = query.manyValuesOffset else { return nil }
         // The actions of foreign keys, and their triggers, belong to the statement.
         var wasOn = 0
         try? database.rows("PRAGMA foreign_keys") { wasOn = $0.integer(0) }
         try? database.run("PRAGMA foreign_keys = ON")
         defer { try? database.run("PRAGMA foreign_keys = \(wasOn)") }
-        self = Self.obstacle(in: query.sql, database).map(Self.refused) ?? .allowed
+        self = Self.analyze(query.sql, database)
+        guard let problem = self.problem, !query.accepted.contains(.rows) else { return }
+        diagnostics.warning(
+            query.sql.file, offset,
+            "a call with more than 32,766 values or 64 MiB \(problem); if this is intended, add \"-- accept: rows\"")
     }
 
-    private static func obstacle(in sql: SQLText, _ database: Database) -> String? {
-        guard sql.isWord(0, in: ["INSERT", "REPLACE"]) else { return "it does not begin with INSERT or REPLACE" }
+    private var problem: String? {
+        switch self {
+        case .allowed, .deferringKeys: nil
+        case .checkingEachPart(let table):
+            "fails if a row of \(table) refers to a later row, because the statement can run an action RESTRICT; "
+                + "use NO ACTION"
+        case .refused(let reason): "fails instead of splitting its rows, because \(reason)"
+        }
+    }
+
+    private static func analyze(_ sql: SQLText, _ database: Database) -> RowSplitting {
+        guard sql.isWord(0, in: ["INSERT", "REPLACE"]) else {
+            return .refused(reason: "it does not begin with INSERT or REPLACE")
+        }
         // A subquery in a trigger runs again for each row, and so sees the same data in either case.
         let hasSubquery: Bool =
             sql.tokens.indices.count { sql.isWord($0, "VALUES") } > 1
             || sql.tokens.indices.contains {
                 sql.isWord($0, "SELECT") || sql.isWord($0, "IN") && !sql.isSymbol($0 + 1, "(")
             }
-        if hasSubquery { return "a subquery would see the rows of earlier parts; pass its result as a parameter" }
+        if hasSubquery {
+            return .refused(reason: "a subquery would see the rows of earlier parts; pass its result as a parameter")
+        }
         let text: String = sql.text(0..<sql.count)
         guard let program = database.program(of: text), let accesses = try? database.accesses(of: text) else {
-            return "the build could not analyze it"
+            return .refused(reason: "the build could not analyze it")
         }
-        // The program includes the defaults that it uses, and all triggers.
-        for instruction in program where instruction[0] == "Function" {
+        // The program includes the defaults that it uses. All triggers follow it, and each begins with Init.
+        let firstTrigger: Int = program.dropFirst().firstIndex { $0[0] == "Init" } ?? program.count
+        for (index, instruction) in program.enumerated() where instruction[0] == "Function" {
             let name = String(instruction[4].prefix { $0 != "(" }).lowercased()
-            if self.timeFunctions.contains(name) {
-                return "\(name) could give each part another time, also in a default or a trigger; "
-                    + "pass the time as a parameter"
+            // In a trigger, last_insert_rowid() follows each row in either case.
+            if name == "changes" || name == "total_changes" || name == "last_insert_rowid" && index < firstTrigger {
+                return .refused(reason: "\(name)() would describe an earlier part")
             }
-            if self.countingFunctions.contains(name) { return "\(name)() would describe an earlier part" }
         }
         // P2 of a Halt says what to undo, and 3 is FAIL. A virtual table needs no Halt for that.
         if sql.isWord(2, "FAIL") && sql.isWord(1, "OR")
             || program.contains(where: { $0[0].hasPrefix("Halt") && $0[2] == "3" })
         {
-            return "FAIL keeps the rows before a conflict; use ABORT"
+            return .refused(reason: "FAIL keeps the rows before a conflict; use ABORT")
         }
         if accesses.contains(where: { $0.table == "sqlite_sequence" }) {
-            return "a trigger uses sqlite_sequence, which SQLite updates after each statement"
+            return .refused(reason: "a trigger uses sqlite_sequence, which SQLite updates after each statement")
         }
-        return self.foreignKey(in: sql, accesses, database).map {
-            "a foreign key of \($0) could refer to a row of a later part; declare it DEFERRABLE INITIALLY DEFERRED"
-        }
+        guard let table = self.foreignKey(in: sql, accesses, database) else { return .allowed }
+        // SQLite compiles RESTRICT as a trigger that raises this message.
+        let restricts: Bool = program[firstTrigger...].contains { $0[4] == "FOREIGN KEY constraint failed" }
+        return restricts ? .checkingEachPart(table: table) : .deferringKeys
     }
 
     /// Returns a table with an immediate foreign key that one row could violate, and a later row could satisfy.

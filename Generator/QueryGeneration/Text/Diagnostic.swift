@@ -21,7 +21,7 @@ package struct Diagnostic: Hashable, Sendable, CustomStringConvertible {
 /// Collects the messages of a run.
 ///
 /// A mistake and a finding both stop the build, but a line can accept a finding, and the analysis continues after it. A
-/// warning is only for speed, and for a setting or a file that has no effect.
+/// warning is only for speed, for the size of a call, and for a setting or a file that has no effect.
 struct Diagnostics {
     private(set) var list: [Diagnostic] = []
     /// The lines `accept:` of `queries.conf`.

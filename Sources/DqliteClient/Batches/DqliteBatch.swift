@@ -68,7 +68,10 @@ public struct DqliteBatch: Sendable {
     public mutating func add(
         _ query: DqliteQuery, requiringChanges changes: Int? = nil, file: String = #fileID, line: Int = #line
     ) -> DqliteBatchStatement<DqliteBatchOutput> {
-        let element = Element(query: query, requiredChanges: changes, file: file, line: line)
+        // In a request, each value needs fewer than 32 bytes in addition to its content.
+        let room: Int = Requester.maximumRequestSize - 32 * RowParts.maximumParameters
+        let whole: DqliteQuery? = RowParts(query)?.whole(upTo: room).flatMap { $0.size <= room ? $0 : nil }
+        let element = Element(query: whole ?? query, requiredChanges: changes, file: file, line: line)
         self.elements.append(element)
         self.snapshot?.noteWrite()
         return DqliteBatchStatement(index: self.elements.count - 1, element: element) { $0 }
@@ -76,7 +79,7 @@ public struct DqliteBatch: Sendable {
 
     /// Whether a statement has too many rows for one. The client then runs the statements one by one, because only it
     /// can compare the sum of the parts with `requiringChanges`.
-    var needsSplit: Bool { self.elements.contains(where: \.query.needsSplit) }
+    var needsSplit: Bool { self.elements.contains { $0.query.unboundRows != nil } }
 
     /// A query that represents the whole batch where the client needs a single statement. It has the SQL of the first
     /// one.

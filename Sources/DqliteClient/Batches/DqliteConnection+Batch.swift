@@ -9,12 +9,15 @@ extension DqliteConnection {
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
-        if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
-        if batch.needsSplit {
-            return try await self.receiverOfParts(in: nil, file, line).imitate(batch, options, file, line)
+        guard self.runsBatches, !batch.needsSplit else {
+            let receiver: any DqliteQueryable = try await self.receiver(options, file, line)
+            if batch.needsSplit { try (receiver as? DqliteConnection)?.requireNoManualTransaction(file, line) }
+            return try await receiver.imitate(batch, options, file, line)
         }
-        guard self.runsBatches else { return try await self.imitate(batch, options, file, line) }
-        return try await self.execute(batch, options: options, in: nil, file: file, line: line)
+        return try await self.join(nil, options, file, line) { transaction async throws(DqliteError) in
+            if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
+            return try await self.execute(batch, options: options, in: nil, file: file, line: line)
+        }
     }
 
     /// Sends a batch in the protobuf encoding, or asks for the results of one.

@@ -62,12 +62,21 @@ extension DqliteTransaction {
                 .invalidQuery, reason: "each element of a batch is one statement, and does not control transactions")
         }
         var (rows, result) = ([DqliteRow](), DqliteExecuteResult(lastInsertRowID: 0, changes: 0))
+        func run(_ statements: AnySequence<DqliteQuery>, in transaction: DqliteTransaction) async throws(DqliteError) {
+            // An earlier attempt may have been undone.
+            (rows, result.changes) = ([], 0)
+            try await transaction.forEachRound(of: statements, options) { round async throws(DqliteError) in
+                for part in round {
+                    try await transaction.run(part, beginningWith: word, options, addingTo: &rows, &result)
+                }
+            }
+        }
         if let parts = RowParts(query) {
-            for part in try await self.statements(of: parts, options, element.file, element.line) {
-                try await self.run(part, beginningWith: word, options, addingTo: &rows, &result)
+            try await self.insert(parts, options, element.file, element.line, alone: nil) {
+                (transaction, statements) async throws(DqliteError) in try await run(statements, in: transaction)
             }
         } else {
-            try await self.run(query, beginningWith: word, options, addingTo: &rows, &result)
+            try await run(AnySequence([query]), in: self)
         }
         if let required, Int64(required) != result.changes {
             throw DqliteError(

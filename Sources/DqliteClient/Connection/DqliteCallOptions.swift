@@ -130,6 +130,8 @@ struct CallContext: Hashable, Sendable {
     var beginsTransaction = false
     /// The kind of a transaction. It travels here, because a program's own ``DqliteQueryable`` forwards the options.
     var kind: TransactionKind = .write
+    /// Whether the client itself needs the transaction or the savepoint, so that no other task may run within it.
+    var excludesOtherTasks = false
     /// Whether the call is a write of a ``WorkerRun``.
     var isWork = false
     /// Whether the call already has a span and counts in the metrics.

@@ -18,6 +18,9 @@ import Synchronization
 /// ```
 /// A connection stays open until you call ``close()``.
 ///
+/// If the client needs a transaction for a batch or for an INSERT of many rows, the calls of other tasks wait for its
+/// end. Only a timeout in their own options limits that wait.
+///
 /// If the task that waits for a statement is canceled, it resumes immediately, and the client asks the node to stop the
 /// statement. A write that was already sent may still be committed, so the error's
 /// ``DqliteError/outcome-swift.property`` is `unknown`.
@@ -35,6 +38,7 @@ public final class DqliteConnection: DqliteQueryable {
     /// Whether each statement names the database, because session 0 has opened another one.
     private let namesDatabase: Bool
     let transactionSlot = TransactionSlot()
+    let gate = ConnectionGate()
     /// The route of the requests if the session exists for one transaction that runs in a turn.
     let turn: Mutex<TurnTransaction?> = Mutex(nil)
     private let isClosed = Atomic(false)
@@ -257,16 +261,26 @@ public final class DqliteConnection: DqliteQueryable {
     public func query(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        try await self.query(query, options: options, in: self.transaction, file: file, line: line)
+        if let parts = RowParts(query) {
+            return try await self.receiver(options, file, line).query(parts, options, file, line)
+        }
+        return try await self.join(nil, options, file, line) { transaction async throws(DqliteError) in
+            try await self.query(query, options: options, in: transaction, file: file, line: line)
+        }
     }
 
     public func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.execute(query, options: options, in: self.transaction, file: file, line: line)
+        if let parts = RowParts(query) {
+            return try await self.receiver(options, file, line).execute(parts, options, file, line)
+        }
+        return try await self.join(nil, options, file, line) { transaction async throws(DqliteError) in
+            try await self.execute(query, options: options, in: transaction, file: file, line: line)
+        }
     }
 
-    /// The open transaction, to which all statements on the connection belong.
+    /// The open transaction. Outside of the ``gate``, it can be one that excludes other tasks.
     var transaction: DqliteTransaction? {
         self.transactionSlot.current.map { DqliteTransaction(connection: self, state: $0) }
     }
@@ -275,10 +289,7 @@ public final class DqliteConnection: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?,
         lease: MemberConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        if let parts = RowParts(query) {
-            return try await self.receiverOfParts(in: transaction, file, line).query(parts, options, file, line)
-        }
-        return try await self.run(.query, query, in: transaction, options, file, line) {
+        try await self.run(.query, query, in: transaction, options, file, line) {
             requester async throws(DqliteError) in
             try self.checkOpen()
             let (sql, parameters) = try query.protocolForm(options, self.configuration)
@@ -294,9 +305,6 @@ public final class DqliteConnection: DqliteQueryable {
     func execute(
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        if let parts = RowParts(query) {
-            return try await self.receiverOfParts(in: transaction, file, line).execute(parts, options, file, line)
-        }
         if let transaction, transaction.state.snapshot != nil {
             return try await self.executeOnSnapshot(query, options, in: transaction, file, line)
         }

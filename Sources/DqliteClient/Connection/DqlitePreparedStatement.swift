@@ -54,17 +54,20 @@ public final class DqlitePreparedStatement: Sendable {
             let parameters = try self.check(bindings)
             let message = QueryRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
-            let transaction = self.transaction ?? self.connection.transaction
-            if let query = try self.unprepared(bindings, options) {
-                return try await self.connection.query(query, options: options, in: transaction, file: file, line: line)
-            }
-            return try await self.connection.run(
-                .query, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
-            ) {
-                requester async throws(DqliteError) in
-                try await requester.rows(
-                    message, options: options,
-                    origin: RowOrigin(sql: self.sql, transaction: transaction?.state, file: file, line: line))
+            return try await self.connection.join(self.transaction, options, file, line) {
+                transaction async throws(DqliteError) in
+                if let query = try self.unprepared(bindings, options) {
+                    return try await self.connection.query(
+                        query, options: options, in: transaction, file: file, line: line)
+                }
+                return try await self.connection.run(
+                    .query, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
+                ) {
+                    requester async throws(DqliteError) in
+                    try await requester.rows(
+                        message, options: options,
+                        origin: RowOrigin(sql: self.sql, transaction: transaction?.state, file: file, line: line))
+                }
             }
         } catch {
             throw error.at(file: file, line: line, sql: self.sql)
@@ -98,18 +101,20 @@ public final class DqlitePreparedStatement: Sendable {
             let parameters = try self.check(bindings)
             let message = ExecRequest(
                 databaseID: self.connection.databaseID, statementID: self.statementID, parameters: parameters)
-            let transaction = self.transaction ?? self.connection.transaction
-            if let query = try self.unprepared(bindings, options) {
-                return try await self.connection.execute(
-                    query, options: options, in: transaction, file: file, line: line)
+            return try await self.connection.join(self.transaction, options, file, line) {
+                transaction async throws(DqliteError) in
+                if let query = try self.unprepared(bindings, options) {
+                    return try await self.connection.execute(
+                        query, options: options, in: transaction, file: file, line: line)
+                }
+                let response = try await self.connection.run(
+                    .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
+                ) {
+                    requester async throws(DqliteError) in
+                    try await requester.call(message, options: options)
+                }
+                return DqliteExecuteResult(response)
             }
-            let response = try await self.connection.run(
-                .execute, DqliteQuery(unsafeSQL: self.sql), in: transaction, options, file, line
-            ) {
-                requester async throws(DqliteError) in
-                try await requester.call(message, options: options)
-            }
-            return DqliteExecuteResult(response)
         } catch {
             throw error.at(file: file, line: line, sql: self.sql)
         }
@@ -124,6 +129,7 @@ public final class DqlitePreparedStatement: Sendable {
         do throws(DqliteError) {
             try self.connection.checkOpen()
             let query = DqliteQuery(unsafeSQL: self.sql, isReadOnly: true)
+            // This changes no rows, and must not fail in a canceled task, so it does not wait at the gate.
             let transaction: DqliteTransaction? = self.transaction ?? self.connection.transaction
             _ = try await self.connection.run(nil, query, in: transaction, as: .cleanup, .defaults, file, line) {
                 requester async throws(DqliteError) in
@@ -182,19 +188,21 @@ extension DqliteConnection {
         _ sql: String, options: DqliteCallOptions, in transaction: DqliteTransaction?, file: String, line: Int
     ) async throws(DqliteError) -> DqlitePreparedStatement {
         let query = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
-        let response = try await self.run(nil, query, in: transaction ?? self.transaction, options, file, line) {
-            requester async throws(DqliteError) -> StatementResponse in
-            try self.checkOpen()
-            let requester = requester.forSession
-            let databaseID = self.databaseID
-            return try await requester.call(
-                PrepareRequest(databaseID: UInt64(databaseID), sql: sql),
-                // With later revisions, the node accepts SQL with several statements, but prepares only the first one.
-                revision: 0, options: options,
-                // If the task no longer waits, nothing else would close the statement.
-                onLate: { statement in
-                    requester.post(FinalizeRequest(databaseID: databaseID, statementID: statement.statementID))
-                })
+        let response = try await self.join(transaction, options, file, line) { current async throws(DqliteError) in
+            try await self.run(nil, query, in: current, options, file, line) {
+                requester async throws(DqliteError) -> StatementResponse in
+                try self.checkOpen()
+                let requester = requester.forSession
+                let databaseID = self.databaseID
+                return try await requester.call(
+                    PrepareRequest(databaseID: UInt64(databaseID), sql: sql),
+                    // With later revisions, the node accepts several statements, but prepares only the first one.
+                    revision: 0, options: options,
+                    // If the task no longer waits, nothing else would close the statement.
+                    onLate: { statement in
+                        requester.post(FinalizeRequest(databaseID: databaseID, statementID: statement.statementID))
+                    })
+            }
         }
         return DqlitePreparedStatement(connection: self, sql: sql, transaction: transaction, response: response)
     }

@@ -364,7 +364,7 @@ struct Requester: Sendable {
                 .invalidQuery,
                 reason:
                     "the request has \(buffer.readableBytes) bytes, but nodes accept at most \(Self.maximumRequestSize)"
-            )
+            ).with(cause: .requestTooLarge)
         }
         return (buffer, header, envelope)
     }

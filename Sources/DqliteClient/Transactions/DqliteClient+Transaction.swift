@@ -123,7 +123,7 @@ extension DqliteClient {
                 // Asking ends the exactly-once session, which all calls on this connection share.
                 self.board.forget(session.leader)
                 // The closure may have used up the time of the call.
-                var fresh = try self.begin(options)
+                var fresh = try self.begin(state?.commit(options, self.configuration.callTimeout) ?? options)
                 let send = self.executing("COMMIT", file, line)
                 if try await self.resolve(write, after: reason, options, &fresh, send: send) != nil { return result }
                 reason = reason.with(outcome: .notCommitted)

@@ -16,6 +16,17 @@ extension DqliteConnection {
         }
     }
 
+    var mayHaveManualTransaction: Bool { self.manualTransaction.withLock { $0.mayBeOpen } }
+
+    /// Throws if the client cannot begin a transaction for the parts of an INSERT.
+    func requireNoManualTransaction(_ file: String, _ line: Int) throws(DqliteError) {
+        guard self.mayHaveManualTransaction else { return }
+        throw DqliteError(
+            .transactionInProgress,
+            reason: "the rows need several statements, which the client cannot undo together after your own BEGIN; "
+                + "use write or withTransaction instead", file: file, line: line)
+    }
+
     func finish(_ call: ManualTransaction.Call, _ sql: String, _ end: StatementEnd?) {
         self.changeManualTransaction { transaction in
             transaction.succeeded(sql)

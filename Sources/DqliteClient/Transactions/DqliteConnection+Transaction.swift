@@ -34,7 +34,20 @@ extension DqliteConnection {
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         try await self.link.telemetry.measure(.transaction, sql: nil, in: self.database, options, file, line) {
-            options async throws -> Value in try await self.transact(mode, options, for: nil, file, line, body)
+            options async throws -> Value in
+            // A transaction of the program only has to reserve the connection. Its closure's calls pass the gate too.
+            let isExclusive: Bool = options.context.excludesOtherTasks
+            try await self.enterGate(exclusive: isExclusive, options, file, line)
+            let isReserved: Bool = self.transactionSlot.reserve()
+            if !isExclusive { self.gate.leave() }
+            defer { if isExclusive { self.gate.leave() } }
+            guard isReserved else {
+                throw DqliteError(
+                    .transactionInProgress,
+                    reason: "the connection already has an open transaction; use the transaction's own "
+                        + "withTransaction, or openSession()", file: file, line: line)
+            }
+            return try await self.transact(mode, options, for: nil, file, line, body)
         }
     }
 
@@ -45,7 +58,7 @@ extension DqliteConnection {
         let overlapsBegin: Bool
     }
 
-    /// Runs a transaction once.
+    /// Runs a transaction once. Without `start`, reserve the ``transactionSlot`` first.
     func transact<Value>(
         _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, for start: Start?, _ file: String, _ line: Int,
         _ body: (DqliteTransaction) async throws -> Value
@@ -61,12 +74,8 @@ extension DqliteConnection {
         _ mode: DqliteTransaction.Mode, _ options: DqliteCallOptions, _ start: Start?, _ file: String, _ line: Int,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        guard self.transactionSlot.reserve() else {
-            throw DqliteError(
-                .transactionInProgress,
-                reason: "the connection already has an open transaction; use the transaction's own withTransaction, "
-                    + "or openSession()", file: file, line: line)
-        }
+        // No other transaction can have reserved a session that exists only for this one.
+        if start != nil { _ = self.transactionSlot.reserve() }
         defer { self.transactionSlot.free() }
         if let interval = self.heartbeatInterval { self.link.heartbeats.begin(every: interval) }
         defer { if self.heartbeatInterval != nil { self.link.heartbeats.end() } }
@@ -100,7 +109,7 @@ extension DqliteConnection {
         }
         do throws(DqliteError) {
             if let cause { throw cause.with(outcome: state.isInDoubt ? .unknown : .notCommitted) }
-            try await self.endTransaction(with: .commit, options: options)
+            try await self.endTransaction(with: .commit, options: state.commit(options, self.configuration.callTimeout))
         } catch {
             // After some errors, SQLite keeps the transaction open.
             let failure = await self.abandon(state, file, line)
@@ -135,8 +144,11 @@ extension DqliteConnection {
                 // Undo that BEGIN. If the program may have a transaction open that it began with its own SQL, close the
                 // connection instead. A ROLLBACK would end that transaction unnoticed, and the program's next
                 // statements would be committed one by one.
-                let isOwn: Bool = self.manualTransaction.withLock { !$0.mayBeOpen }
-                if isOwn { await self.rollBack(file: file, line: line) } else { await self.close() }
+                if self.mayHaveManualTransaction {
+                    await self.close()
+                } else {
+                    await self.rollBack(file: file, line: line)
+                }
             }
             throw error.with(outcome: .notCommitted).at(file: file, line: line, sql: mode.rawValue)
         }

@@ -1,14 +1,14 @@
 import DqliteProtocol
-import Synchronization
 
-/// Runs an INSERT whose rows need several statements, so that it stores all of them or none (rule 70).
+/// Runs an INSERT whose rows may need several statements, so that it stores all of them or none (rule 70).
 extension DqliteQueryable {
     func execute(
         _ parts: RowParts, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
-        try await self.allOrNothing(options, file, line) { transaction in
-            let statements = try await transaction.statements(of: parts, options, file, line)
-            return try await transaction.execute(parts: statements, options, file, line)
+        try await self.insert(parts, options, file, line) { whole async throws(DqliteError) in
+            try await self.execute(whole, options: options, file: file, line: line)
+        } inTransaction: { (transaction, statements) async throws(DqliteError) in
+            try await transaction.execute(parts: statements, options, file, line)
         }
     }
 
@@ -16,26 +16,87 @@ extension DqliteQueryable {
     func query(
         _ parts: RowParts, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        let (columns, rows): (DqliteColumns, [DqliteRow]) = try await self.allOrNothing(options, file, line) {
-            transaction in
+        try await self.insert(parts, options, file, line) { whole async throws(DqliteError) in
+            try await self.query(whole, options: options, file: file, line: line)
+        } inTransaction: { (transaction, statements) async throws(DqliteError) in
             var (columns, rows): (DqliteColumns?, [DqliteRow]) = (nil, [])
-            for part in try await transaction.statements(of: parts, options, file, line) {
-                let result: DqliteRowSequence = try await transaction.query(
-                    part, options: options, file: file, line: line)
-                columns = result.columns
-                rows += try await result.collect()
+            let count: Int = try await transaction.forEachRound(of: statements, options) {
+                round async throws(DqliteError) in
+                for part in round {
+                    let result = try await transaction.query(part, options: options, file: file, line: line)
+                    columns = result.columns
+                    rows += try await result.collect()
+                }
             }
-            try await transaction.setChanges(rows.count, options, file, line)
+            if count > 1 { try await transaction.setChanges(rows.count, options, file, line) }
             guard let columns else { preconditionFailure("an INSERT with a row has a part") }
-            return (columns, rows)
+            return DqliteRowSequence(columns: columns, rows: rows, writtenIn: (self as? DqliteTransaction)?.state)
         }
-        return DqliteRowSequence(columns: columns, rows: rows, writtenIn: (self as? DqliteTransaction)?.state)
     }
 
-    /// Runs `body` in a transaction that is repeated if it was certainly not committed, or in a savepoint.
+    /// Tries up to three ways, each of which stores all rows or none: one statement, parts, and parts whose foreign
+    /// keys are checked at the end.
+    ///
+    /// - Parameters:
+    ///   - alone: Runs the one statement if this value is no transaction.
+    ///   - inTransaction: Runs statements in a transaction or a savepoint that exists only for them.
+    func insert<Value>(
+        _ parts: RowParts, _ options: DqliteCallOptions, _ file: String, _ line: Int,
+        alone: ((DqliteQuery) async throws(DqliteError) -> Value)?,
+        inTransaction: (DqliteTransaction, AnySequence<DqliteQuery>) async throws(DqliteError) -> Value
+    ) async throws(DqliteError) -> Value {
+        let outer = self as? DqliteTransaction
+        if let whole = parts.whole(upTo: Requester.maximumRequestSize) {
+            do throws(DqliteError) {
+                if outer == nil, let alone { return try await alone(whole) }
+                // After such an error, SQLite can keep the earlier rows of a statement.
+                return try await self.allOrNothing(options, file, line) {
+                    try await inTransaction($0, AnySequence([whole]))
+                }
+            } catch {
+                guard error.isTooLarge, error.outcome == .notCommitted, outer?.state.ending == nil,
+                    (self as? DqliteConnection)?.mayHaveManualTransaction != true
+                else { throw error }
+            }
+        }
+        try (self as? DqliteConnection)?.requireNoManualTransaction(file, line)
+        func run(in transaction: DqliteTransaction) async throws(DqliteError) -> Value {
+            let maximum: Int = try await transaction.maximumParameters(options, file, line)
+            return try await inTransaction(transaction, AnySequence(parts.statements(maximumParameters: maximum)))
+        }
+        var hasRunAll = false
+        do throws(DqliteError) {
+            return try await self.allOrNothing(options, file, line) { transaction in
+                hasRunAll = false
+                let value: Value = try await run(in: transaction)
+                hasRunAll = true
+                return value
+            }
+        } catch {
+            // The missing row may be in a later part.
+            guard parts.rows.defersKeys, !hasRunAll, error.isForeignKeyViolation, error.outcome == .notCommitted,
+                outer?.state.ending == nil
+            else { throw error }
+            return try await self.allOrNothing(options, file, line) { transaction in
+                guard outer == nil else {
+                    return try await transaction.deferringKeys(orThrow: error, file, line) {
+                        try await run(in: transaction)
+                    }
+                }
+                // COMMIT checks the keys, and ends this setting.
+                try await transaction.execute("PRAGMA defer_foreign_keys = ON", options: options.measured)
+                return try await run(in: transaction)
+            }
+        }
+    }
+
+    /// Runs `body` in a transaction that is repeated if it was certainly not committed, or in a savepoint. No statement
+    /// of another task runs within it, so `body` must not wait for one.
     func allOrNothing<Value>(
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws(DqliteError) -> Value {
+        var options: DqliteCallOptions = options
+        options.context.excludesOtherTasks = true
         do {
             return try await self.withTransaction(
                 .immediate, repeatable: true, options: options, file: file, line: line, body)
@@ -46,76 +107,10 @@ extension DqliteQueryable {
     }
 }
 
-extension DqliteConnection {
-    /// Returns the open transaction, or else this connection. Throws if the program has begun a transaction with its
-    /// own SQL, in which the client cannot begin another one.
-    func receiverOfParts(
-        in transaction: DqliteTransaction?, _ file: String, _ line: Int
-    ) throws(DqliteError) -> any DqliteQueryable {
-        if let transaction { return transaction }
-        guard self.manualTransaction.withLock({ $0.mayBeOpen }) else { return self }
-        throw DqliteError(
-            .transactionInProgress,
-            reason: "the rows need several statements, which the client cannot undo together after your own BEGIN; "
-                + "use write or withTransaction instead", file: file, line: line)
-    }
-}
-
-extension DqliteTransaction {
-    func statements(
-        of parts: RowParts, _ options: DqliteCallOptions, _ file: String, _ line: Int
-    ) async throws(DqliteError) -> some Sequence<DqliteQuery> {
-        parts.statements(maximumParameters: try await self.maximumParameters(options, file, line))
-    }
-
-    /// Returns the number of parameters that the node accepts in a statement.
-    func maximumParameters(_ options: DqliteCallOptions, _ file: String, _ line: Int) async throws(DqliteError) -> Int {
-        var maximum: Int = RowParts.maximumParameters
-        guard self.connection.link.encoding == .dqlite else { return maximum }
-        let probe = DqliteQuery(unsafeSQL: "INSERT", isReadOnly: true)
-        _ = try await self.connection.run(nil, probe, in: self, options, file, line) {
-            requester async throws(DqliteError) in
-            if try await !requester.nodeReadsRevisions() { maximum = 255 }
-            return EmptyResponse()
-        }
-        return maximum
-    }
-
-    /// Runs the statements of an INSERT, and returns the sum of their changes, with the last row ID.
-    @discardableResult
-    func execute(
-        parts: some Sequence<DqliteQuery>, _ options: DqliteCallOptions, _ file: String, _ line: Int
-    ) async throws(DqliteError) -> DqliteExecuteResult {
-        var total = DqliteExecuteResult(lastInsertRowID: 0, changes: 0)
-        var iterator = parts.makeIterator()
-        var count: Int = 0
-        while true {
-            // Send some statements before building the next ones, so that not all rows are in memory twice.
-            var queries: [DqliteQuery] = []
-            while queries.count < 16, let query = iterator.next() { queries.append(query) }
-            if queries.isEmpty { break }
-            count += queries.count
-            for result in try await self.pipeline(queries, options: options, file: file, line: line) {
-                total.lastInsertRowID = result.lastInsertRowID
-                total.changes += result.changes
-            }
-        }
-        if count > 1 { try await self.setChanges(Int(total.changes), options, file, line) }
-        return total
-    }
-
-    /// Makes the SQL function `changes` count all parts of an INSERT. The dqlite encoding has no request for that.
-    fileprivate func setChanges(
-        _ changes: Int, _ options: DqliteCallOptions, _ file: String, _ line: Int
-    ) async throws(DqliteError) {
-        guard self.connection.link.encoding == .protobuf else { return }
-        let counts = DqliteQuery(unsafeSQL: "VALUES (last_insert_rowid()), (total_changes())", isReadOnly: true)
-        let values: [Int64] = try await self.values(counts, as: Int64.self, options: options, file: file, line: line)
-            .collect()
-        let state = SessionState(lastInsertRowID: values[0], changes: Int64(changes), totalChanges: values[1])
-        _ = try await self.connection.run(nil, counts, in: self, options, file, line) {
-            requester async throws(DqliteError) in
-            try await requester.call(ResumeSessionRequest(state: state), options: options)
-        }
+extension DqliteError {
+    /// Whether a statement with fewer values could succeed.
+    fileprivate var isTooLarge: Bool {
+        self.cause == .requestTooLarge
+            || [FailureCode.tooBig, FailureCode.outOfMemory].contains(self.server?.extendedResultCode)
     }
 }

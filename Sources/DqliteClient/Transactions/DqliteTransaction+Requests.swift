@@ -54,7 +54,7 @@ extension DqliteTransaction {
 
     /// The limit for a statement without one. The timeout of a call only lengthens it, because it limits when the
     /// closure may begin, and not how long it may take.
-    private var statementTimeout: Duration? {
+    var statementTimeout: Duration? {
         self.connection.configuration.callTimeout.map { max($0, self.state.timeout ?? .zero, self.timeout) }
     }
 
@@ -100,7 +100,7 @@ extension DqliteTransaction {
         let id: TransactionQueue.ScopeID = TransactionState.makeID()
         let savepoint: String? = options.context.kind == .write ? self.state.makeSavepoint() : nil
         inner.scopes = Self.scopesOfTask.filter { !self.scopes.contains($0) } + self.scopes + [id]
-        try await inner.open(id, savepoint, file, line)
+        try await inner.open(id, savepoint, canBeShared: !options.context.excludesOtherTasks, file, line)
         let end: Result<Value, any Error> = await Result.of {
             let value: Value = try await Self.$scopesOfTask.bind(inner.scopes) { try await body(inner) }
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
@@ -119,13 +119,13 @@ extension DqliteTransaction {
     }
 
     private func open(
-        _ id: TransactionQueue.ScopeID, _ savepoint: String?, _ file: String, _ line: Int
+        _ id: TransactionQueue.ScopeID, _ savepoint: String?, canBeShared: Bool, _ file: String, _ line: Int
     ) async throws(DqliteError) {
         let query = DqliteQuery(unsafeSQL: "SAVEPOINT \(savepoint ?? "")", isReadOnly: savepoint == nil)
         do throws(DqliteError) {
             _ = try await self.run(query, as: .boundary, .defaults) { requester async throws(DqliteError) in
                 if savepoint != nil { _ = try await self.connection.send(query, with: requester) }
-                self.state.scheduler.change { $0.open(id, isReadOnly: savepoint == nil) }
+                self.state.scheduler.change { $0.open(id, isReadOnly: savepoint == nil, canBeShared: canBeShared) }
                 return EmptyResponse()
             }
         } catch {

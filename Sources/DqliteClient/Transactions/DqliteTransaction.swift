@@ -57,6 +57,7 @@ public struct DqliteTransaction: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         if let snapshot { return try await snapshot.query(query, options: options, file: file, line: line) }
+        if let parts = RowParts(query) { return try await self.query(parts, options, file, line) }
         return try await self.connection.query(query, options: options, in: self, file: file, line: line)
     }
 
@@ -64,6 +65,7 @@ public struct DqliteTransaction: DqliteQueryable {
         _ query: DqliteQuery, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteExecuteResult {
         if let snapshot { return try await snapshot.execute(query, options: options, file: file, line: line) }
+        if let parts = RowParts(query) { return try await self.execute(parts, options, file, line) }
         return try await self.connection.execute(query, options: options, in: self, file: file, line: line)
     }
 

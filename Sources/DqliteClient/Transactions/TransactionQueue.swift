@@ -31,6 +31,8 @@ struct TransactionQueue {
     private struct Scope {
         let id: ScopeID
         var isReadOnly = false
+        /// This is `false` for the client's own savepoints, which wait for no other task.
+        var canBeShared = true
         /// Whether the requests of other tasks no longer wait.
         var isShared = false
         /// Whether other tasks have written within the scope, or may have read its changes.
@@ -120,7 +122,9 @@ struct TransactionQueue {
 
     // MARK: Scopes
 
-    mutating func open(_ id: ScopeID, isReadOnly: Bool) { self.scopes.append(Scope(id: id, isReadOnly: isReadOnly)) }
+    mutating func open(_ id: ScopeID, isReadOnly: Bool, canBeShared: Bool = true) {
+        self.scopes.append(Scope(id: id, isReadOnly: isReadOnly, canBeShared: canBeShared))
+    }
 
     /// Returns `true` if no other task depends on the savepoint of a scope, or has an open savepoint within it.
     func isAlone(_ id: ScopeID) -> Bool {
@@ -162,7 +166,7 @@ struct TransactionQueue {
         for home in self.scopes.indices {
             for waiter in exchange(&self.scopes[home].waiting, with: []) where !waiter.completion.isOver {
                 let (sharing, end) = self.deadlines(of: waiter)
-                for index in self.scopes.indices.dropFirst(home + 1) {
+                for index in self.scopes.indices.dropFirst(home + 1) where self.scopes[index].canBeShared {
                     let since: NIODeadline = self.scopes[index].blocksSince ?? now
                     let isIdle: Bool = sharing <= now && self.running == 0
                     // A scope that polls for a row that another task will write is never idle, but is waiting too.

@@ -1,5 +1,6 @@
 import DqliteProtocol
 import DqliteSQL
+import NIOCore
 import Synchronization
 
 /// Tracks whether a transaction is still open on the node. After it ends, further statements must not be sent, because
@@ -18,6 +19,8 @@ final class TransactionState: Sendable {
         var needsLeader = false
         /// The number of savepoints that nested transactions have created.
         var savepoints = 0
+        /// The time that COMMIT gets in addition to its timeout.
+        var commitDelay: Duration = .zero
         var undoneScopes: Set<TransactionQueue.ScopeID> = []
     }
 
@@ -61,6 +64,19 @@ final class TransactionState: Sendable {
 
     /// Whether the snapshot has refused a statement that a read-only transaction on the leader may accept.
     var needsLeader: Bool { self.state.withLock { $0.needsLeader } }
+
+    func delayCommit(by time: Duration) {
+        self.state.withLock { $0.commitDelay += Duration(TimeAmount(clamping: time)) }
+    }
+
+    /// Returns the options for COMMIT, or for the question about its outcome.
+    func commit(_ options: DqliteCallOptions, _ defaultTimeout: Duration?) -> DqliteCallOptions {
+        let delay: Duration = self.state.withLock { $0.commitDelay }
+        guard delay > .zero else { return options }
+        var options: DqliteCallOptions = options
+        options.timeout = (options.timeout ?? defaultTimeout).map { $0.representable + delay }
+        return options
+    }
 
     /// Returns the name of a new savepoint.
     func makeSavepoint() -> String {

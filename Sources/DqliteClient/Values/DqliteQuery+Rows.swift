@@ -22,18 +22,24 @@ extension DqliteQuery {
         var isEmpty = true
         let placeholders = SQLText.parameters(in: group)
         // A name or a number can stand for a value that the statement has already.
-        let (least, most) = (placeholders.count { $0 == "?" }, placeholders.count)
+        let count: ClosedRange<Int> = placeholders.count { $0 == "?" }...placeholders.count
         for row in rows {
             self.sql += isEmpty ? "VALUES " : ", "
             self.sql += group
             let before = self.bindings.count
             bind(&self.bindings, row)
-            if case let count = self.bindings.count - before, count < least || count > most {
-                self.bindings.note("a row has \(count) values for \(most) columns or placeholders")
-            }
+            self.bindings.checkRow(from: before, count: count)
             isEmpty = false
         }
         if isEmpty { self.sql += replacement }
+    }
+}
+
+extension DqliteBindings {
+    /// Makes the statement fail if the row that begins at an index has a wrong number of values.
+    mutating func checkRow(from start: Int, count: ClosedRange<Int>) {
+        guard !count.contains(self.count - start) else { return }
+        self.note("a row has \(self.count - start) values for \(count.upperBound) columns or placeholders")
     }
 }
 

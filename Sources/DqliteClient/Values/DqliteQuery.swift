@@ -26,8 +26,8 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     /// Whether no client adapts the comparisons of this query. Generated functions set this, because their build has
     /// done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
     public var sendsSQLUnchanged = false
-    /// Whether the rows of this INSERT exceed the limit of parameters, and may go into several statements.
-    var needsSplit = false
+    /// The rows of an INSERT that may need several statements.
+    var unboundRows: RowParts.Source?
     /// The index of the column for each value that a record decodes, or an empty array if the columns are in order.
     ///
     /// Generated functions set this, because their build knows each position. If it is `nil`, a generated row finds its

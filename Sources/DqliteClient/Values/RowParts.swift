@@ -2,12 +2,47 @@ import DqliteSQL
 import NIOCore
 
 extension DqliteQuery {
-    /// Lets a client run this INSERT as several statements, if it has more than the 32,766 parameters that SQLite
-    /// allows. The client then stores all rows or none, and returns the rows and the count of all parts.
+    /// Notes the place of `VALUES` in an INSERT that a client may run as several statements.
     ///
-    /// Generated functions call this on their finished query, because their build has checked that a split changes no
-    /// result. The rows must come from ``append(rows:_:ifEmpty:bind:)``. Fragments do not pass this on.
-    public mutating func allowSplitting() { self.needsSplit = self.bindings.count > RowParts.maximumParameters }
+    /// Generated functions call this, because their build has checked that a split changes no result. They then append
+    /// the rest of the statement, and call ``finishRows(deferringKeys:)``. No parameter may precede the rows.
+    ///
+    /// - Parameters:
+    ///   - rows: Any number of rows.
+    ///   - group: The SQL of each row, with a plain `?` for each value.
+    ///   - replacement: The SQL to append if there are no rows, because `VALUES` needs at least one.
+    ///   - bind: Appends the values of a row to the bindings. It can run several times for a row.
+    public mutating func append<Row: Sendable>(
+        manyRows rows: [Row], _ group: String, ifEmpty replacement: String,
+        bind: @escaping @Sendable (inout DqliteBindings, Row) -> Void
+    ) {
+        guard !rows.isEmpty, self.bindings.isEmpty else {
+            return self.append(rows: rows, group, ifEmpty: replacement, bind: bind)
+        }
+        let source = RowParts.Source(count: rows.count, group: group, offset: self.sql.utf8.count) {
+            bind(&$0, rows[$1])
+        }
+        self.sql += source.placeholder
+        self.unboundRows = source
+    }
+
+    /// Completes an INSERT with ``append(manyRows:_:ifEmpty:bind:)``.
+    ///
+    /// If the rows are large, the query keeps them instead of their SQL and their values, and cannot be a fragment. A
+    /// client then splits them if necessary, stores all or none, and returns the rows and the count of all parts.
+    ///
+    /// - Parameter deferringKeys: Whether a row can refer to a later one, and the statement has no action RESTRICT.
+    public mutating func finishRows(deferringKeys: Bool = false) {
+        self.finishRows(deferringKeys: deferringKeys, limits: RowParts.Limits())
+    }
+
+    mutating func finishRows(deferringKeys: Bool, limits: RowParts.Limits) {
+        guard let source = self.unboundRows else { return }
+        self.unboundRows?.defersKeys = deferringKeys
+        self.unboundRows?.limits = limits
+        // A node accepts values of this size even in a statement with thousands of rows.
+        if let small = RowParts(self, rowsAt: source.offset)?.whole(upTo: limits.partSize / 4) { self = small }
+    }
 
     /// Makes this INSERT fail with ``DqliteError/Code-swift.struct/invalidQuery`` if it has too many parameters for one
     /// statement. Generated functions call this on their finished query.
@@ -19,37 +54,67 @@ extension DqliteQuery {
             "the statement has \(self.bindings.count) values, but the limit is \(RowParts.maximumParameters); "
                 + "splitting its rows could change the result, because \(reason)")
     }
+
+    /// The number of bytes in the SQL and in the text and blob values.
+    var size: Int { self.sql.utf8.count + self.bindings.size(from: 0) }
 }
 
-/// An INSERT of many rows, which can be cut into statements with fewer rows.
+/// An INSERT of many rows, which builds statements for some or all of them.
 struct RowParts {
     static let maximumParameters = 32_766
-    /// The size of its text and blob values, in bytes, after which a part takes no further row.
-    private static let fullSize = 1 << 20
+    static let maximumSQLSize = 16 << 20
 
-    private let query: DqliteQuery
-    /// The SQL before `VALUES`, that of each row, and that after the rows.
-    private let head: String, group: String, tail: String
-    private let rowCount: Int
+    struct Limits: Hashable {
+        /// The number of values up to which the rows are one statement.
+        var values: Int = RowParts.maximumParameters
+        /// The number of values in a part. A node would not keep a longer statement in its cache.
+        var partValues = 4000
+        /// The size of its text and blob values, in bytes, after which a part takes no further row.
+        var partSize = 1 << 20
+    }
+
+    /// The rows that a query has neither in its SQL nor in its bindings. Only copies are equal.
+    struct Source: Hashable, Sendable {
+        private let id: UInt64 = TransactionState.makeID()
+        let count: Int
+        let group: String
+        /// Where the ``placeholder`` was put into the SQL, in bytes.
+        let offset: Int
+        var defersKeys = false
+        var limits = Limits()
+        /// Appends the values of the row with an index.
+        let bind: @Sendable (inout DqliteBindings, Int) -> Void
+
+        /// Stands for the rows. Its parameters lack values, so a query that has lost its rows fails.
+        var placeholder: String { "VALUES \(self.group) /* for each row */" }
+
+        static func == (left: Source, right: Source) -> Bool { left.id == right.id }
+        func hash(into hasher: inout Hasher) { hasher.combine(self.id) }
+    }
+
+    let rows: Source
+    /// The query without its rows. Each statement has all its values, after those of the rows.
+    private var query: DqliteQuery
+    /// The SQL before the rows, and that after them.
+    private let head: Substring, tail: Substring
     private let valuesPerRow: Int
 
     /// Returns `nil` if the query must be sent as it is.
     init?(_ query: DqliteQuery) {
-        guard query.needsSplit, query.bindings.problem == nil,
-            let (head, group, tail, count) = SQLText.withBytes(of: query.sql, Self.findRows)
+        // A program's own `DqliteQueryable` may have changed the SQL.
+        guard let rows = query.unboundRows, let range = query.sql.utf8.firstRange(of: rows.placeholder.utf8)
         else { return nil }
-        let placeholders: [String] = SQLText.parameters(in: group)
-        // A number would refer to another value in each part.
-        guard SQLText.parameters(in: head).isEmpty, !placeholders.isEmpty, placeholders.allSatisfy({ $0 == "?" }),
-            SQLText.parameters(in: tail).allSatisfy({ $0 == "?" || !$0.hasPrefix("?") }),
-            count * placeholders.count <= query.bindings.count
-        else { return nil }
+        self.init(query, rowsAt: query.sql.utf8[..<range.lowerBound].count)
+    }
+
+    fileprivate init?(_ query: DqliteQuery, rowsAt offset: Int) {
+        guard let rows = query.unboundRows, query.bindings.problem == nil else { return nil }
+        self.rows = rows
         self.query = query
-        self.head = head
-        self.group = group
-        self.tail = tail
-        self.rowCount = count
-        self.valuesPerRow = placeholders.count
+        self.query.unboundRows = nil
+        self.head = Substring(query.sql.utf8.prefix(offset))
+        self.tail = Substring(query.sql.utf8.dropFirst(offset + rows.placeholder.utf8.count))
+        self.valuesPerRow = SQLText.valueCount(of: rows.group)
     }
 
     /// Returns the number of rows for a statement that may have some number of parameters in its rows.
@@ -58,71 +123,68 @@ struct RowParts {
         max(1, min(500, parameters / max(1, valuesPerRow)))
     }
 
-    /// Returns the statements in order, and builds each when it is needed. Each has all values that follow the rows.
+    /// Returns one statement with all rows, or `nil` if it would have too many parameters or too much SQL, or if the
+    /// values of the rows have more than `size` bytes.
+    func whole(upTo size: Int) -> DqliteQuery? {
+        let count: Int = self.rows.count
+        guard count * self.valuesPerRow + self.query.bindings.count <= self.rows.limits.values else { return nil }
+        let bound = self.bind(0..<count, upTo: size)
+        guard bound.size <= size else { return nil }
+        let statement: DqliteQuery = self.statement(rows: count, bound.values)
+        return statement.sql.utf8.count <= Self.maximumSQLSize ? statement : nil
+    }
+
+    /// Returns the parts in order, and builds each when it is needed.
     func statements(maximumParameters: Int) -> some Sequence<DqliteQuery> {
-        let values: [DqliteValue] = self.query.bindings.values
-        let shared: Range<Int> = self.rowCount * self.valuesPerRow..<values.count
+        let limits: Limits = self.rows.limits
         let limit: Int = Self.rowsPerStatement(
-            parameters: maximumParameters - shared.count, valuesPerRow: self.valuesPerRow)
-        let types = Dictionary(self.query.bindings.types.map { ($0.index, $0.type) }) { $1 }
-        func copy(_ indexes: Range<Int>, to bindings: inout DqliteBindings) {
-            for index in indexes {
-                bindings.append(values[index])
-                if let type = types[index] { bindings.noteLast(as: type) }
-            }
-        }
-        func indexes(_ row: Int) -> Range<Int> { row * self.valuesPerRow..<(row + 1) * self.valuesPerRow }
+            parameters: min(limits.partValues, maximumParameters - self.query.bindings.count),
+            valuesPerRow: self.valuesPerRow)
         return sequence(state: 0) { (next: inout Int) -> DqliteQuery? in
-            guard next < self.rowCount else { return nil }
-            var (part, size): (DqliteQuery, Int) = (self.query, 0)
-            part.needsSplit = false
-            part.bindings = DqliteBindings()
-            let first: Int = next
-            while next < min(first + limit, self.rowCount), size < Self.fullSize {
-                copy(indexes(next), to: &part.bindings)
-                for value in values[indexes(next)] { size += Self.size(of: value) }
-                next += 1
+            guard next < self.rows.count else { return nil }
+            var bound = self.bind(next..<min(next + limit, self.rows.count), upTo: limits.partSize)
+            // A large row gets a part of its own, because it may need a whole request.
+            if bound.size > 2 * limits.partSize, bound.count > 1 {
+                bound = self.bind(next..<next + bound.count - 1, upTo: .max)
             }
-            copy(shared, to: &part.bindings)
-            let rows: String = repeatElement(self.group, count: next - first).joined(separator: ", ")
-            part.sql = self.head + "VALUES " + rows + self.tail
-            return part
+            next += bound.count
+            return self.statement(rows: bound.count, bound.values)
         }
     }
 
-    private static func size(of value: DqliteValue) -> Int {
-        switch value {
-        case .text(let text): text.utf8.count
-        case .blob(let bytes): bytes.readableBytes
-        case .null, .integer, .real: 0
-        }
-    }
-
-    /// Finds the text that ``DqliteQuery/append(rows:_:ifEmpty:bind:)`` has appended.
-    private static func findRows(
-        in sql: UnsafeRawBufferPointer
-    ) -> (head: String, group: String, tail: String, count: Int)? {
-        var tokens = SQLTokens(sql)
-        var token: SQLToken? = tokens.next()
-        while token?.isWord("VALUES", in: sql) == false { token = tokens.next() }
-        guard let keyword = token, let open = tokens.next(), open.isSymbol("(", in: sql) else { return nil }
-        var (depth, end): (Int, Int) = (1, 0)
-        while depth > 0 {
-            guard let token = tokens.next() else { return nil }
-            if token.isSymbol("(", in: sql) { depth += 1 } else if token.isSymbol(")", in: sql) { depth -= 1 }
-            end = token.range.upperBound
-        }
-        let group = String(decoding: sql[open.range.lowerBound..<end], as: UTF8.self)
-        let further = Array((", " + group).utf8)
-        var count = 1
-        while sql[end...].starts(with: further) {
-            end += further.count
+    /// Binds rows until their size exceeds a limit.
+    private func bind(_ indexes: Range<Int>, upTo limit: Int) -> (values: DqliteBindings, count: Int, size: Int) {
+        var (values, count, size): (DqliteBindings, Int, Int) = (DqliteBindings(), 0, 0)
+        for index in indexes {
+            let start: Int = values.count
+            self.rows.bind(&values, index)
+            values.checkRow(from: start, count: self.valuesPerRow...self.valuesPerRow)
+            size += values.size(from: start)
             count += 1
+            if size > limit { break }
         }
-        // Each part would repeat a row that has other SQL.
-        var rest = SQLTokens(sql, from: end)
-        guard rest.next()?.isSymbol(",", in: sql) != true else { return nil }
-        let head = String(decoding: sql[..<keyword.range.lowerBound], as: UTF8.self)
-        return (head, group, String(decoding: sql[end...], as: UTF8.self), count)
+        return (values, count, size)
+    }
+
+    private func statement(rows count: Int, _ values: DqliteBindings) -> DqliteQuery {
+        var statement: DqliteQuery = self.query
+        let further = String(repeating: ", " + self.rows.group, count: count - 1)
+        statement.sql = "\(self.head)VALUES \(self.rows.group)\(further)\(self.tail)"
+        statement.bindings = values
+        statement.bindings.append(contentsOf: self.query.bindings, from: "the statement")
+        return statement
+    }
+}
+
+extension DqliteBindings {
+    /// Returns the number of bytes in the text and blob values from an index on.
+    fileprivate func size(from start: Int) -> Int {
+        self.values[start...].reduce(0) { size, value in
+            switch value {
+            case .text(let text): size + text.utf8.count
+            case .blob(let bytes): size + bytes.readableBytes
+            case .null, .integer, .real: size
+            }
+        }
     }
 }

@@ -15,6 +15,7 @@ VALUES (:code, :name, :name || :name || :code || :name || :name || :name);
 
 -- name: addPartsOrFail :exec
 -- values: many
+-- accept: rows
 INSERT OR FAIL INTO part (code, name, note)
 VALUES (:code, :name, :name || :name || :code || :name || :name || :name);
 

@@ -68,12 +68,12 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO note (title, due) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.title)
             bindings.append(row.due)
         }
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 
@@ -135,12 +135,12 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT OR IGNORE INTO note (title, due) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.title)
             bindings.append(row.due)
         }
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -11,13 +11,13 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> DqliteDecodedRowSequence<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, born) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.name)
             bindings.append(row.born)
         }
         query.sql += " RETURNING id"
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -30,13 +30,13 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<[Int]> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, born) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.name)
             bindings.append(row.born)
         }
         query.sql += " RETURNING id"
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { try $0.values() }
     }

@@ -11,12 +11,12 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO tag (book, name) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.book)
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -29,12 +29,12 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<()> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO tag (book, name) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?)", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.book)
             bindings.append(row.name)
         }
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -12,12 +12,12 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) ", isReadOnly: false)
-        query.append(rows: rows, "(?, 'France')", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, 'France')", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row)
         }
         query.sql += " ON CONFLICT DO NOTHING"
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -30,12 +30,12 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (name, country) ", isReadOnly: false)
-        query.append(rows: rows, "(?, 'France')", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, 'France')", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row)
         }
         query.sql += " ON CONFLICT DO NOTHING"
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }

@@ -11,14 +11,14 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (id, name) ", isReadOnly: false)
-        query.append(rows: rows, "(?, lower(?))", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, lower(?))", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.id)
             bindings.append(row.name)
         }
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         _ = try await self.execute(query, options: callOptions, file: callFile, line: callLine)
     }
 }
@@ -31,14 +31,14 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<()> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO author (id, name) ", isReadOnly: false)
-        query.append(rows: rows, "(?, lower(?))", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, lower(?))", ifEmpty: "SELECT NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.id)
             bindings.append(row.name)
         }
         query.sql += " ON CONFLICT (id) DO UPDATE SET name = :other"
         query.bindings.append(other)
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { _ in () }
     }

@@ -185,7 +185,7 @@ nonisolated extension DqliteQueryable {
         file callFile: String = #fileID, line callLine: Int = #line
     ) async throws -> Int {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO loan (id, book, reader) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?, ?)", ifEmpty: "SELECT NULL, NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?, ?)", ifEmpty: "SELECT NULL, NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.id)
             bindings.append(row.book)
             bindings.append(row.id)
@@ -193,7 +193,7 @@ nonisolated extension DqliteQueryable {
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return Int(try await self.execute(query, options: callOptions, file: callFile, line: callLine).changes)
     }
 }
@@ -369,7 +369,7 @@ nonisolated extension DqliteBatch {
         file callFile: String = #fileID, line callLine: Int = #line
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(unsafeSQL: "INSERT INTO loan (id, book, reader) ", isReadOnly: false)
-        query.append(rows: rows, "(?, ?, ?)", ifEmpty: "SELECT NULL, NULL, NULL WHERE 0") { bindings, row in
+        query.append(manyRows: rows, "(?, ?, ?)", ifEmpty: "SELECT NULL, NULL, NULL WHERE 0") { bindings, row in
             bindings.append(row.id)
             bindings.append(row.book)
             bindings.append(row.id)
@@ -377,7 +377,7 @@ nonisolated extension DqliteBatch {
         query.sql += " ON CONFLICT DO UPDATE SET reader = :_3 || :_3"
         query.bindings.append(reader)
         query.sendsSQLUnchanged = true
-        query.allowSplitting()
+        query.finishRows()
         return self.add(query, requiringChanges: callChanges, file: callFile, line: callLine)
             .map { Int($0.result.changes) }
     }
