@@ -1,3 +1,4 @@
+import DqliteProtocol
 import DqliteSQL
 import Logging
 import NIOCore
@@ -5,9 +6,10 @@ import NIOCore
 extension DqliteClient {
     /// Applies all migrations that the database lacks, in order.
     ///
-    /// Every instance of a program can call this when it starts. Each migration runs in a transaction of its own that
-    /// also records it in the table `dqlite_migration`, so it is applied once or not at all, even if the leader fails
-    /// or several programs migrate at the same time.
+    /// Every instance of a program can call this when it starts. Each migration runs in a transaction that also
+    /// records it in the table `dqlite_migration`, so it is applied once or not at all, even if the leader fails or
+    /// several programs migrate at the same time. In a new database, migrations share a transaction where that changes
+    /// no result. After an error, they run again one by one.
     ///
     /// If this takes long, it logs every 5 seconds which migration runs, or that it waits for another program.
     ///
@@ -57,18 +59,18 @@ extension DqliteClient {
             guard try await self.mayHaveStep(of: plan, until: attempts.deadline) else { return }
             let progress = MigrationProgress(of: database, on: self.board.eventLoop, logger: self.logger)
             defer { progress.end() }
-            while let step = try await self.runNextStep(of: plan, &attempts, endingBy: end, progress) {
+            while let step = try await self.runNextStep(of: &plan, &attempts, endingBy: end, progress) {
                 plan.finished(step)
                 if timeout == nil { attempts = try self.begin(waiting) }
-                let names: Logger.Metadata = [
-                    "dqlite.database": "\(database)", "name": "\(step.migrations[step.migrations.count - 1].name)",
-                ]
-                switch step.kind {
-                case .apply:
-                    self.logger.log(
-                        level: progress.hasLogged ? .notice : .debug, "Applied a migration", metadata: names)
-                case .applyLate: self.logger.warning("Applied a migration after later ones", metadata: names)
-                case .record: self.logger.notice("Recorded the migrations of an imported database", metadata: names)
+                for migration in step.kind == .record ? step.migrations.suffix(1) : step.migrations[...] {
+                    let names: Logger.Metadata = ["dqlite.database": "\(database)", "name": "\(migration.name)"]
+                    switch step.kind {
+                    case .apply:
+                        self.logger.log(
+                            level: progress.hasLogged ? .notice : .debug, "Applied a migration", metadata: names)
+                    case .applyLate: self.logger.warning("Applied a migration after later ones", metadata: names)
+                    case .record: self.logger.notice("Recorded the migrations of an imported database", metadata: names)
+                    }
                 }
             }
         } catch {
@@ -92,7 +94,8 @@ extension DqliteClient {
 
     /// Runs the next step and returns it, or returns `nil` if there is none.
     private func runNextStep(
-        of plan: MigrationPlan, _ attempts: inout Attempts, endingBy end: NIODeadline, _ progress: MigrationProgress
+        of plan: inout MigrationPlan, _ attempts: inout Attempts, endingBy end: NIODeadline,
+        _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         let deadline = attempts.deadline
         // The migrations before a REINDEX were written for the old versions, so they run on an old leader if they can.
@@ -113,7 +116,7 @@ extension DqliteClient {
                 }
                 return try await self.runOnLeader(&attempts, endingBy: end, progress) {
                     (session) async throws(DqliteError) in
-                    try await self.runNextStep(of: plan, in: session, until: deadline, endingBy: end, progress)
+                    try await self.runNextStep(of: &plan, in: session, until: deadline, endingBy: end, progress)
                 }
             } catch {
                 guard self.awaitsDefinition(error), await attempts.pause(), !Task.isCancelled else { throw error }
@@ -174,30 +177,49 @@ extension DqliteClient {
     }
 
     private func runNextStep(
-        of plan: MigrationPlan, in session: MemberConnection.Lease, until deadline: NIODeadline,
+        of plan: inout MigrationPlan, in session: MemberConnection.Lease, until deadline: NIODeadline,
         endingBy end: NIODeadline, _ progress: MigrationProgress
     ) async throws(DqliteError) -> MigrationPlan.Step? {
         let connection = session.connection
         // Inside the transaction, a migration's own `PRAGMA foreign_keys = ON` would undo this.
         try await connection.execute("PRAGMA foreign_keys = OFF")
+        var isGroup = false
         do {
             return try await connection.withTransaction(options: self.options(until: deadline)) { transaction in
                 var history = try await MigrationHistory(of: transaction, options: self.options(until: deadline))
-                guard let step = try plan.next(after: history) else { return nil }
+                let steps: [MigrationPlan.Step] = try plan.steps(after: history)
+                guard let step = steps.first else { return nil }
                 try await history.createTable(in: transaction)
+                // The dqlite encoding cannot send the requests of a group together.
+                if connection.link.encoding == .protobuf { plan.allowGroups(after: history) }
+                if let groups = plan.groups, let group = groups.first(in: steps) {
+                    isGroup = true
+                    progress.begin(group[0].name, "Applying a migration")
+                    // Most of the time must remain for the migrations one by one.
+                    let limit: NIODeadline =
+                        self.now + min(MigrationGroups.maximumDuration, .nanoseconds((end - self.now).nanoseconds / 10))
+                    try await groups.apply(group, after: history, in: transaction) { self.options(until: limit) }
+                    progress.begin(group[0].name, "Replicating a migration")
+                    return MigrationPlan.Step(kind: .apply, migrations: group)
+                }
                 for migration in step.migrations {
                     progress.begin(migration.name, "Applying a migration")
                     if step.kind != .record {
                         try await self.checkCanReindex(migration, on: session.leader)
                         try await self.apply(migration, in: transaction, until: end)
                     }
-                    try await history.record(migration, in: transaction)
+                    for query in history.record(migration) { try await transaction.execute(query) }
                     progress.begin(migration.name, "Replicating a migration")
                 }
                 return step
             }
         } catch {
-            throw error as? DqliteError ?? DqliteError(.cancelled, underlyingError: error)
+            let error: DqliteError = error as? DqliteError ?? DqliteError(.cancelled, underlyingError: error)
+            guard isGroup else { throw error }
+            plan.groupFailed()
+            guard error.outcome == .notCommitted else { throw error }
+            self.note(error, session.leader)
+            return MigrationPlan.Step(kind: .apply, migrations: [])
         }
     }
 

@@ -34,8 +34,8 @@ public struct DqliteMigration: Hashable, Sendable {
     public var name: String
     /// One or more statements, without parameters. They must not begin or end a transaction.
     ///
-    /// Savepoints work. A single statement can have 15 MiB. Each migration has a session of its own, so its TEMP tables
-    /// and settings end with it.
+    /// Savepoints work. A single statement can have 15 MiB. The TEMP tables and the settings of a migration end with
+    /// it.
     public var sql: String { didSet { self.declaredChecksum = nil } }
     /// When the migration is applied.
     public var schedule = Schedule.inOrder

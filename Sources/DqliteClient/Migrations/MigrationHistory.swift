@@ -13,6 +13,9 @@ struct MigrationHistory {
     var ordered: [Entry] = []
     /// The checksums of the unordered migrations, by name.
     var unordered: [String: String] = [:]
+
+    /// Whether the database has no tables.
+    var isNew: Bool { self.tables.isEmpty }
 }
 
 extension MigrationHistory.Entry {
@@ -59,26 +62,26 @@ extension MigrationHistory {
             """)
     }
 
-    /// Records a migration as applied.
-    mutating func record(_ migration: DqliteMigration, in transaction: DqliteTransaction) async throws(DqliteError) {
+    /// Adds a migration, and returns the statements that record it as applied.
+    mutating func record(_ migration: DqliteMigration) -> [DqliteQuery] {
         let (name, checksum) = (migration.name, migration.checksum)
         if migration.schedule == .inOrder {
             self.ordered.append(Entry(name: name, checksum: checksum))
-            try await transaction.execute(
+            return [
                 """
                 INSERT INTO dqlite_migration (position, name, checksum)
                 VALUES (\(self.ordered.count), \(name), \(checksum))
-                """)
-            return
+                """
+            ]
         }
         self.unordered[name] = checksum
-        try await transaction.execute(
+        return [
             """
             CREATE TABLE IF NOT EXISTS dqlite_migration_unordered (
                 name TEXT NOT NULL PRIMARY KEY, checksum TEXT NOT NULL, applied TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP
             )
-            """)
-        try await transaction.execute(
-            "INSERT OR REPLACE INTO dqlite_migration_unordered (name, checksum) VALUES (\(name), \(checksum))")
+            """,
+            "INSERT OR REPLACE INTO dqlite_migration_unordered (name, checksum) VALUES (\(name), \(checksum))",
+        ]
     }
 }

@@ -11,7 +11,7 @@ struct MigrationPlan {
         }
 
         var kind: Kind
-        /// At least one migration.
+        /// This is empty if a group was rolled back.
         var migrations: [DqliteMigration]
     }
 
@@ -21,6 +21,9 @@ struct MigrationPlan {
     /// The migrations that this call has applied. Two programs with different texts for a migration would otherwise
     /// apply their texts alternately, forever.
     private var finished: Set<String> = []
+    /// This is `nil` unless this call has found a new database, and no group has failed.
+    private(set) var groups: MigrationGroups?
+    private var mayGroup = true
 
     init(_ list: DqliteMigrations) throws(DqliteError) {
         // Compute each checksum only once.
@@ -44,6 +47,14 @@ struct MigrationPlan {
     }
 
     mutating func finished(_ step: Step) { self.finished.formUnion(step.migrations.map(\.name)) }
+
+    /// Lets migrations share transactions if the database is new.
+    mutating func allowGroups(after history: MigrationHistory) {
+        guard exchange(&self.mayGroup, with: false), history.isNew, self.migrations.count > 1 else { return }
+        self.groups = MigrationGroups(self.migrations)
+    }
+
+    mutating func groupFailed() { self.groups = nil }
 
     /// Returns the next step, or `nil` if the database has all migrations.
     ///
