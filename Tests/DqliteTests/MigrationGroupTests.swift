@@ -22,7 +22,8 @@ import Testing
         ["ALTER TABLE main.c ADD q DEFAULT 8 REFERENCES p", "INSERT INTO p VALUES (8)"],
         ["DROP TABLE p", "CREATE TABLE p (id INTEGER PRIMARY KEY); INSERT INTO p VALUES (7)"],
         [
-            "CREATE TABLE n (id INTEGER PRIMARY KEY); INSERT INTO n SELECT * FROM p; DROP TABLE p; ALTER TABLE n RENAME TO p"
+            "CREATE TABLE n (id INTEGER PRIMARY KEY); INSERT INTO n SELECT * FROM p; DROP TABLE p;"
+                + "ALTER TABLE n RENAME TO p"
         ],
         [
             "CREATE TABLE d (n REFERENCES c (n)); INSERT INTO d VALUES (1)", "CREATE UNIQUE INDEX u ON c (n)",

@@ -2,8 +2,8 @@ import NIOCore
 
 /// Lets the migrations of a new database share sessions and transactions, which cost more than their SQL.
 ///
-/// A group only saves time (rule 93). It has no migration that could tell the difference. If anything in it fails, it is
-/// rolled back, and the migrations run one by one.
+/// A group only saves time (rule 93). It has no migration that could tell the difference. If anything in it fails, it
+/// is rolled back, and the migrations run one by one.
 struct MigrationGroups {
     /// The bytes of SQL in a group.
     static let maximumSize = 1 << 20

@@ -1,6 +1,6 @@
 import DqliteSQL
 
-/// What the tokens of a migration show about sharing a session with others. A wrong guess only costs time.
+/// The properties of a migration that decide whether it can share a session. In doubt, it cannot.
 struct MigrationTraits {
     /// Whether it only creates empty tables, indexes, views, and triggers, or adds columns without foreign keys. It
     /// then changes no row, and cannot violate a key.

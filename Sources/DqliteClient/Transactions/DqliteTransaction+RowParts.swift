@@ -77,8 +77,8 @@ extension DqliteTransaction {
     /// Runs `body` with deferred foreign keys, and checks them at its end. Call this in a savepoint that excludes other
     /// tasks, in a transaction whose keys are on and not deferred.
     ///
-    /// SQLite forgets violations when `defer_foreign_keys` ends, also those of other statements, so the transaction must
-    /// have none before `body` and after it. A node tells by refusing to turn the keys off (rule 92).
+    /// SQLite forgets violations when `defer_foreign_keys` ends, also those of other statements, so the transaction
+    /// must have none before `body` and after it. A node tells by refusing to turn the keys off (rule 92).
     ///
     /// - Parameter violation: The error to throw if a key is violated, or if the node cannot tell.
     func deferringKeys<Value>(

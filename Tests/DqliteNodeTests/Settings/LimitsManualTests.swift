@@ -37,6 +37,9 @@ import Testing
             "Pages that a live query tracks": "\(ChangeWatchers.maximumPages)",
             "Rows that `runJobs` reads at a time": Self.size(JobSchedule.maximumSize),
             "SQL and parameters that a node checks for `observe(query)`": Self.size(Observer<Int>.maximumCheckSize),
+            "SQL of migrations that [share a transaction](migrations.md#apply-migrations)": Self.size(
+                MigrationGroups.maximumSize),
+            "Values in a part of [many rows](queries.md#many-rows)": "\(RowParts.Limits().partValues)",
             "Databases that migrate": "\(SharedMigrations.limit)",
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
             "Bytes in the name of a database": "\(DatabaseName.maximumLength)",
