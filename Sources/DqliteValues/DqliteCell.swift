@@ -101,6 +101,10 @@ public final class DqliteColumns: Sendable {
     package let recordInOrder: Atomic<ObjectIdentifier?> = Atomic(nil)
     /// The last type of record that needs another order, and the index of the column for each of its properties.
     package let reorderedRecord: Mutex<(type: ObjectIdentifier, indexes: [Int])?> = Mutex(nil)
+    /// The keys for which `Decodable` records have asked, in the order of their first use.
+    package let keyMatches: Mutex<[KeyMatch]> = Mutex([])
+    /// For each column with children, the keys of the last child as JSON, and the columns for which they stand.
+    package let children: Mutex<[Int: (keys: [UInt8], columns: DqliteColumns)]> = Mutex([:])
 
     package init(names: [String], declaredTypes: [String]? = nil) {
         self.names = names
@@ -112,4 +116,21 @@ public final class DqliteColumns: Sendable {
 
     /// Returns the index of the first column with this name, or `nil` if there is none.
     public func index(of name: String) -> Int? { self.names.firstIndex(of: name) }
+}
+
+/// The column that a key of a `Decodable` record names.
+package struct KeyMatch: Sendable {
+    package let key: String
+    /// The column at which the record begins. It does not see earlier ones.
+    package let firstColumn: Int
+    package let column: Int
+    /// The last type that was decoded for the key, and the same type if it is `DqliteDecodable`. That cast is slow.
+    package var type: ObjectIdentifier?
+    package var conformance: (any DqliteDecodable.Type)?
+
+    package init(key: String, firstColumn: Int, column: Int) {
+        self.key = key
+        self.firstColumn = firstColumn
+        self.column = column
+    }
 }

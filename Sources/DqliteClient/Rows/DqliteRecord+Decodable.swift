@@ -6,9 +6,10 @@ extension DqliteRecord where Self: Decodable {
     ///
     /// Arrays, dictionaries, and nested structures are decoded from JSON, like ``DqliteJSON``.
     public init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
-        let cells = row.remainingCells()
+        let decoder = KeyedRow(taking: &row)
+        defer { decoder.shareMatches() }
         do {
-            self = try Self(from: RowDecoder(cells: cells, columnNames: cells.map { normalized($0.columnName) }))
+            self = try Self(from: decoder)
         } catch let error as DqliteDecodingError {
             throw error
         } catch {
@@ -17,15 +18,7 @@ extension DqliteRecord where Self: Decodable {
     }
 }
 
-/// Returns the name without underscores and in lowercase.
-private func normalized(_ name: String) -> String { name.lowercased().filter { $0 != "_" } }
-
-/// The decoder of a whole row.
-private struct RowDecoder: Decoder {
-    let cells: [DqliteCell]
-    /// The normalized names of the columns.
-    let columnNames: [String]
-
+extension KeyedRow: Decoder {
     var codingPath: [any CodingKey] { [] }
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
@@ -36,34 +29,50 @@ private struct RowDecoder: Decoder {
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw self.unsupported("an array") }
     func singleValueContainer() throws -> any SingleValueDecodingContainer { throw self.unsupported("a single value") }
 
-    func unsupported(_ kind: String) -> DecodingError {
+    fileprivate func unsupported(_ kind: String) -> DecodingError {
         DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: "a row cannot be decoded as \(kind)"))
     }
 }
 
 private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
-    let row: RowDecoder
+    let row: KeyedRow
 
     var codingPath: [any CodingKey] { [] }
-    var allKeys: [Key] { self.row.cells.compactMap { Key(stringValue: $0.columnName) } }
+    var allKeys: [Key] { self.row.names.compactMap(Key.init(stringValue:)) }
 
     /// Always returns `true`, so that a missing column is an error even if the property is optional.
     func contains(_: Key) -> Bool { true }
 
-    private func cell(_ key: Key) throws(DqliteDecodingError) -> DqliteCell {
-        let name = key.stringValue
-        let exact = self.row.cells.firstIndex { $0.columnName == name }
-        guard let index = exact ?? self.row.columnNames.firstIndex(of: normalized(name)) else {
-            throw DqliteDecodingError(
-                .noSuchColumn, columnName: name, columnIndex: -1, targetType: "", valueType: nil,
-                file: self.row.cells.first?.file ?? #fileID, line: self.row.cells.first?.line ?? #line)
-        }
-        return self.row.cells[index]
+    @inline(__always)
+    private func column(_ key: Key) throws(DqliteDecodingError) -> Int { try self.row.column(for: key.stringValue) }
+
+    @inline(__always)
+    private func value<Value: DqliteDecodable>(_ key: Key) throws(DqliteDecodingError) -> Value {
+        try self.row.value(in: self.column(key))
     }
 
-    func decodeNil(forKey key: Key) throws -> Bool { try self.cell(key).dataType == .null }
+    @inline(__always)
+    private func valueIfPresent<Value: DqliteDecodable>(_ key: Key) throws(DqliteDecodingError) -> Value? {
+        let column = try self.column(key)
+        return self.row.isNull(column) ? nil : try self.row.value(in: column) as Value
+    }
+
+    // The generic functions would return the same for these types, but take several times as long.
+    func decode(_: String.Type, forKey key: Key) throws -> String { try self.value(key) }
+    func decode(_: Int.Type, forKey key: Key) throws -> Int { try self.value(key) }
+    func decode(_: Int64.Type, forKey key: Key) throws -> Int64 { try self.value(key) }
+    func decode(_: Double.Type, forKey key: Key) throws -> Double { try self.value(key) }
+    func decode(_: Bool.Type, forKey key: Key) throws -> Bool { try self.value(key) }
+    func decodeIfPresent(_: String.Type, forKey key: Key) throws -> String? { try self.valueIfPresent(key) }
+    func decodeIfPresent(_: Int.Type, forKey key: Key) throws -> Int? { try self.valueIfPresent(key) }
+    func decodeIfPresent(_: Int64.Type, forKey key: Key) throws -> Int64? { try self.valueIfPresent(key) }
+    func decodeIfPresent(_: Double.Type, forKey key: Key) throws -> Double? { try self.valueIfPresent(key) }
+    func decodeIfPresent(_: Bool.Type, forKey key: Key) throws -> Bool? { try self.valueIfPresent(key) }
+
+    func decodeNil(forKey key: Key) throws -> Bool { self.row.isNull(try self.column(key)) }
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
-        try CellDecoder(cell: self.cell(key)).decode(type)
+        let decoder = CellDecoder(cell: self.row.cell(in: try self.column(key)))
+        return try decoder.decode(type, preferring: self.row.conformanceForLastKey(of: type))
     }
 
     func nestedContainer<Nested: CodingKey>(
@@ -73,7 +82,9 @@ private struct RowContainer<Key: CodingKey>: KeyedDecodingContainerProtocol {
         throw self.row.unsupported("nested values")
     }
     func superDecoder() -> any Decoder { self.row }
-    func superDecoder(forKey key: Key) throws -> any Decoder { CellDecoder(cell: try self.cell(key)) }
+    func superDecoder(forKey key: Key) throws -> any Decoder {
+        CellDecoder(cell: self.row.cell(in: try self.column(key)))
+    }
 }
 
 /// The decoder of a single value.
@@ -94,11 +105,23 @@ private struct CellDecoder: Decoder, SingleValueDecodingContainer {
 
     func decodeNil() -> Bool { self.cell.dataType == .null }
 
+    // The usual raw values of enumerations need no cast.
+    func decode(_: String.Type) throws -> String { try String.decode(from: self.cell) }
+    func decode(_: Int.Type) throws -> Int { try Int.decode(from: self.cell) }
+
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        // Prefer `DqliteDecodable`. With its `Decodable` conformance, a `Date` would have to be a number.
-        if let type = type as? any DqliteDecodable.Type, let value = try type.decode(from: self.cell) as? Value {
-            return value
+        try self.decode(type, preferring: type as? any DqliteDecodable.Type)
+    }
+
+    /// - Parameter conformance: The same type, or `nil` if it is not `DqliteDecodable`. With its `Decodable`
+    ///   conformance, a `Date` would have to be a number.
+    func decode<Value: Decodable>(
+        _ type: Value.Type, preferring conformance: (any DqliteDecodable.Type)?
+    ) throws -> Value {
+        func decode<Same: DqliteDecodable>(as same: Same.Type) throws(DqliteDecodingError) -> Value {
+            unsafeBitCast(try same.decode(from: self.cell), to: Value.self)
         }
+        if let conformance { return try decode(as: conformance) }
         do {
             return try Value(from: self)
         } catch is NeedsJSON {

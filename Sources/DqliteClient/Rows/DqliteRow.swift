@@ -3,7 +3,7 @@
 /// A row shares the memory of the received part of the result, and keeps that whole part in memory. Decoded values are
 /// copies, except for values of type `ByteBuffer`.
 public struct DqliteRow: Sendable {
-    let memory: RowMemory
+    @usableFromInline let memory: RowMemory
     /// The offset of the row in this memory.
     let offset: Int
 

@@ -7,8 +7,8 @@ struct RowWalker {
     @usableFromInline let row: DqliteRow
     @usableFromInline let columnCount: Int
     private let encoding: WireEncoding?
-    /// The address of the row, unless it is in a received part. ``row`` keeps the memory alive.
-    private let written: UnsafeRawPointer?
+    /// All bytes of the row's memory, which ``row`` keeps alive.
+    @usableFromInline let bytes: UnsafeRawBufferPointer
     /// The offset of the next value in a received part.
     private var offset: Int
     @usableFromInline private(set) var column = 0
@@ -18,7 +18,7 @@ struct RowWalker {
         self.row = row
         self.columnCount = row.memory.columnCount
         self.encoding = row.memory.encoding
-        self.written = self.encoding == nil ? row.memory.writtenRows + row.offset : nil
+        self.bytes = row.memory.withBytes { $0 }
         self.offset = row.offset
         // A row starts with the types of its values, with 4 bits each, padded to whole words.
         if self.encoding == .dqlite { self.offset += roundedUpToWord((self.columnCount + 1) / 2) }
@@ -27,19 +27,8 @@ struct RowWalker {
     /// Returns the next cell. Call this only if there is one.
     @usableFromInline
     mutating func next(file: String = #fileID, line: Int = #line) -> DqliteCell {
-        let (row, column) = (self.row, self.column)
-        precondition(column < self.columnCount, "the row has \(self.columnCount) columns")
-        let content =
-            if let encoding = self.encoding {
-                self.receivedContent(encoding)
-            } else {
-                withExtendedLifetime(row) {
-                    let start = row.memory.writtenRows
-                    return DqliteCell.Content(CellRow(at: start + row.offset).value(in: column), in: start)
-                }
-            }
-        self.column = column + 1
-        return DqliteCell(memory: row.memory, columnIndex: column, content: content, file: file, line: line)
+        let (column, content) = (self.column, self.nextContent())
+        return DqliteCell(memory: self.row.memory, columnIndex: column, content: content, file: file, line: line)
     }
 
     /// Returns the value of the next cell. Call this only if there is one.
@@ -47,40 +36,37 @@ struct RowWalker {
     mutating func decode<Value: DqliteDecodable>(
         _: Value.Type, file: String, line: Int
     ) throws(DqliteDecodingError) -> Value {
-        // The most frequent types need no cell, whose references take more time than the value.
-        if Value.self == String.self, let text = self.nextText() { return unsafeBitCast(text, to: Value.self) }
-        if Value.self == Int64.self || Value.self == Int.self && Int.bitWidth == 64, let integer = self.nextInteger() {
-            return unsafeBitCast(integer, to: Value.self)
+        let (column, content) = (self.column, self.nextContent())
+        return try content.decode(in: self.bytes) {
+            DqliteCell(memory: self.row.memory, columnIndex: column, content: content, file: file, line: line)
         }
-        return try Value.decode(from: self.next(file: file, line: line))
     }
 
-    /// Returns the next value if it is an INTEGER from a node in the same process. Otherwise, does not advance.
+    /// Returns the content of the next cell. Call this only if there is one.
     @usableFromInline
-    mutating func nextInteger() -> Int64? {
-        guard let written, case .integer(let value) = CellRow(at: written).value(in: self.column) else { return nil }
-        self.column &+= 1
-        return value
+    mutating func nextContent() -> DqliteCell.Content {
+        precondition(self.column < self.columnCount, "the row has \(self.columnCount) columns")
+        defer { self.column &+= 1 }
+        if let encoding { return self.receivedContent(encoding) }
+        let start = self.bytes.baseAddress!
+        return DqliteCell.Content(CellRow(at: start + self.row.offset).value(in: self.column), in: start)
     }
 
-    /// Does the same for valid TEXT.
-    @usableFromInline
-    mutating func nextText() -> String? {
-        guard let written, case .text(let bytes) = CellRow(at: written).value(in: self.column),
-            let text = String(validatedUTF8: bytes)
-        else { return nil }
-        self.column &+= 1
-        return text
+    /// Returns the contents of all cells that are left.
+    mutating func remainingContents() -> [DqliteCell.Content] {
+        let remaining = self.columnCount - self.column
+        return Array(unsafeUninitializedCapacity: remaining) { contents, count in
+            for index in 0..<remaining { contents.initializeElement(at: index, to: self.nextContent()) }
+            count = remaining
+        }
     }
 
     /// Returns the content of the next cell of a received part.
     private mutating func receivedContent(_ encoding: WireEncoding) -> DqliteCell.Content {
-        self.row.memory.withBytes { bytes in
-            do throws(WireError) {
-                return DqliteCell.Content(try self.value(in: bytes, encoding), in: bytes.baseAddress!)
-            } catch {
-                preconditionFailure("the row was validated when it arrived: \(error)")
-            }
+        do throws(WireError) {
+            return DqliteCell.Content(try self.value(in: self.bytes, encoding), in: self.bytes.baseAddress!)
+        } catch {
+            preconditionFailure("the row was validated when it arrived: \(error)")
         }
     }
 
@@ -110,6 +96,36 @@ struct RowWalker {
 }
 
 extension DqliteCell.Content {
+    /// Returns the value of the cell with this content, whose memory has these bytes.
+    @inlinable @inline(__always)
+    func decode<Value: DqliteDecodable>(
+        in bytes: UnsafeRawBufferPointer, cell: () -> DqliteCell
+    ) throws(DqliteDecodingError) -> Value {
+        // The most frequent types need no cell, whose references take more time than the value.
+        @inline(__always) func isValue<Plain>(_: Plain.Type) -> Bool {
+            Value.self == Plain.self || Value.self == Plain?.self
+        }
+        @inline(__always) func cast<Plain>(_ value: Plain) -> Value {
+            Value.self == Plain.self
+                ? unsafeBitCast(value, to: Value.self) : unsafeBitCast(value as Plain?, to: Value.self)
+        }
+        switch self {
+        case .integer(let value) where isValue(Int64.self): return cast(value)
+        case .integer(let value) where isValue(Int.self) && Int.bitWidth == 64: return cast(Int(value))
+        case .integer(let value) where isValue(Bool.self) && (value == 0 || value == 1): return cast(value == 1)
+        case .real(let value) where isValue(Double.self): return cast(value)
+        case .text(let range) where isValue(String.self):
+            if let text = Self.text(range, in: bytes) { return cast(text) }
+        default: break
+        }
+        return try Value.decode(from: cell())
+    }
+
+    @usableFromInline
+    static func text(_ range: Range<Int>, in bytes: UnsafeRawBufferPointer) -> String? {
+        String(validatedUTF8: UnsafeRawBufferPointer(rebasing: bytes[range]))
+    }
+
     /// Creates the content of a cell from a value that points into the memory of the row.
     @inline(__always)
     fileprivate init(_ value: ValueView, in memory: UnsafeRawPointer) {
