@@ -35,6 +35,9 @@ import Testing
             "SELECT a FROM t ORDER BY b DESC LIMIT 2", "SELECT upper(b), max(a) FROM t GROUP BY b",
             "SELECT DISTINCT t.b FROM t JOIN t AS u ON u.b = t.b WHERE t.a IN (1, 2)",
             "WITH c AS (SELECT a FROM t) SELECT * FROM c WHERE a = (SELECT min(a) FROM t)",
+            "SELECT nullif(b, ''), CURRENT_TIMESTAMP, json_object('b', b) ->> 'b' FROM t WHERE a = 1",
+            "SELECT json_group_array(json_object('a', a)) FROM t WHERE a > 0",
+            "SELECT * FROM t WHERE a IN (SELECT +value FROM json_each('[1, 2]'))",
         ])
     func briefReads(sql: String) throws {
         let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'x')")
@@ -56,14 +59,44 @@ import Testing
         "a read with an instruction of unlimited length never runs on the caller's thread",
         arguments: [
             "SELECT count(*) FROM t", "SELECT b GLOB '*x*' FROM t", "SELECT printf('%s', b) FROM t",
-            "SELECT a FROM t WHERE b LIKE '%x%'", "SELECT * FROM json_each('[1]')",
-            "SELECT * FROM pragma_table_info('t')",
+            "SELECT a FROM t WHERE b LIKE '%x%'", "SELECT * FROM json_tree('[1]')",
+            "SELECT * FROM pragma_table_info('t')", "SELECT * FROM json_each('[1]'), json_tree('[1]')",
+            "SELECT json_set('{}', '$.a', b) FROM t", "SELECT json_patch('{}', '{}')",
             "SELECT randomblob(1) IS NULL FROM t",
         ])
     func longInstructions(sql: String) throws {
         let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'x')")
         let session = try engine.session()
         for _ in 0..<4 { #expect(try !Self.query(session, sql).isOnCaller) }
+    }
+
+    @Test func virtualTableWithTheNameOfJSONEachLeavesCallersThread() throws {
+        let engine = try Self.engine("CREATE VIRTUAL TABLE json_each USING fts5(value)")
+        let session = try engine.session()
+        for _ in 0..<4 { #expect(try !Self.query(session, "SELECT value FROM json_each('a')").isOnCaller) }
+    }
+
+    /// The first list is too much work, and the second one is too large a value.
+    @Test(arguments: [8000, 20_000]) func longListLeavesCallersThread(count: Int) throws {
+        let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY); INSERT INTO t VALUES (1), (\(count))")
+        let session = try engine.session()
+        let sql = "SELECT a FROM t WHERE a IN (SELECT +value FROM json_each(?))"
+        for _ in 0..<2 { _ = try Self.query(session, sql, [.text("[1]")]) }
+        #expect(try Self.query(session, sql, [.text("[1]")]).isOnCaller)
+        let long = try Self.query(session, sql, [.text("\(Array(1...count))")])
+        #expect(long.rows == [[.integer(1)], [.integer(Int64(count))]])
+        #expect(!long.isOnCaller)
+    }
+
+    /// No page is read here, so only the number of instructions can stop the statement.
+    @Test func joinOfShortListsLeavesCallersThread() throws {
+        let engine = try Self.engine("CREATE TABLE t (a)")
+        let session = try engine.session()
+        let sql = "SELECT sum(1) FROM json_each(?1), json_each(?1), json_each(?1)"
+        for _ in 0..<2 { _ = try Self.query(session, sql, [.text("[1]")]) }
+        #expect(try Self.query(session, sql, [.text("[1]")]).isOnCaller)
+        let long = try Self.query(session, sql, [.text("\(Array(1...50))")])
+        #expect(long.rows == [[.integer(125_000)]] && !long.isOnCaller)
     }
 
     @Test("a large value moves a read to another thread, whether it is stored or a parameter")

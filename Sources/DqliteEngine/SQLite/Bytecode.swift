@@ -31,7 +31,8 @@ enum Bytecode {
         let replacements = connection.definitions?.own.replacements ?? []
         let collations = connection.definitions?.own.collationPatterns ?? []
         var (count, start, concatenations) = (0, 0, 0)
-        return self.allInstructions(of: sql, on: connection) { opcode, handle in
+        var tables: Set<String> = []
+        let isBrief = self.allInstructions(of: sql, on: connection) { opcode, handle in
             count += 1
             // SQLite checks the progress only when a program jumps back or returns a row, so limit the length of the
             // program.
@@ -55,12 +56,16 @@ enum Bytecode {
             {
                 return false
             }
+            if opcode == "VOpen" { tables.insert(sqlite3_column_text(handle, 5).map { String(cString: $0) } ?? "") }
             if opcodes.contains(opcode) { return true }
             guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
             // The operand has the form "name(number of arguments)".
             let name = String(String(cString: function).prefix { $0 != "(" })
             return functions.contains(name) && !replacements.contains(DefinitionKey(.function, name))
         }
+        guard isBrief == true, !tables.isEmpty else { return isBrief }
+        // Each instruction of this table takes at most one pass over its arguments.
+        return tables.isSubset(of: self.operands(ofBuiltIn: "json_each", on: connection))
     }
 
     /// Returns `true` if the program opens a virtual table that reads more than its arguments, and `nil` if the program
@@ -68,15 +73,18 @@ enum Bytecode {
     static func opensVirtualTable(_ statement: Statement, on connection: Connection) -> Bool? {
         guard let opened = self.virtualTables(of: statement.sql, on: connection) else { return nil }
         guard !opened.isEmpty else { return false }
-        // A connection keeps these two tables until it closes, so no other table that is open has their addresses.
-        let own = ["json_each", "json_tree"].flatMap { name -> Set<String> in
-            // A view or an ordinary table with that name takes no arguments, but a virtual table can.
-            let isTable = sqlite3_table_column_metadata(connection.handle, nil, name, nil, nil, nil, nil, nil, nil)
-            guard isTable != SQLITE_OK, connection.definitions?.own.record.versions[DefinitionKey(.module, name)] == nil
-            else { return [] }
-            return self.virtualTables(of: "SELECT 1 FROM \(name)('[]')", on: connection) ?? []
-        }
+        let own = ["json_each", "json_tree"].flatMap { self.operands(ofBuiltIn: $0, on: connection) }
         return self.virtualTables(of: statement.sql, on: connection).map { !$0.isSubset(of: own) }
+    }
+
+    /// Returns the operand with which programs open one of SQLite's tables for JSON, unless its name means another
+    /// table. A connection keeps these tables until it closes, so no other table that is open has their addresses.
+    private static func operands(ofBuiltIn name: String, on connection: Connection) -> Set<String> {
+        // A view or an ordinary table with that name takes no arguments, but a virtual table can.
+        let isTable = sqlite3_table_column_metadata(connection.handle, nil, name, nil, nil, nil, nil, nil, nil)
+        guard isTable != SQLITE_OK, connection.definitions?.own.record.versions[DefinitionKey(.module, name)] == nil
+        else { return [] }
+        return self.virtualTables(of: "SELECT 1 FROM \(name)('[]')", on: connection) ?? []
     }
 
     /// Returns the operands with which a program opens virtual tables. Each contains the address of its table.
@@ -169,30 +177,35 @@ enum Bytecode {
     /// missing here, so programs with them run on pool threads.
     private static let opcodesOfReads: Set<String> = [
         "Add", "AddImm", "Affinity", "And", "BeginSubrtn", "BitAnd", "BitNot", "BitOr", "Blob", "Cast", "Close",
-        "CollSeq", "Column", "ColumnsUsed", "Compare", "Concat", "Copy", "CursorHint", "DecrJumpZero", "DeferredSeek",
-        "Delete", "Divide", "ElseEq", "EndCoroutine", "Eq", "Explain", "Filter", "FilterAdd", "FinishSeek", "Found",
-        "Ge", "Gosub", "Goto", "Gt", "Halt", "HaltIfNull", "IdxGE", "IdxGT", "IdxInsert", "IdxLE", "IdxLT", "IdxRowid",
-        "If", "IfEmpty", "IfNoHope", "IfNot", "IfNotOpen", "IfNotZero", "IfNullRow", "IfPos", "Init", "InitCoroutine",
-        "Insert", "Int64", "IntCopy", "Integer", "IsNull", "IsTrue", "IsType", "Jump", "Last", "Le", "Lt", "MakeRecord",
-        "MemMax", "Move", "Multiply", "MustBeInt", "Ne", "NewRowid", "Next", "NoConflict", "Noop", "Not", "NotExists",
-        "NotFound", "NotNull", "Null", "NullRow", "Offset", "OffsetLimit", "Once", "OpenAutoindex", "OpenDup",
-        "OpenEphemeral", "OpenPseudo", "OpenRead", "Or", "Permutation", "Prev", "Real", "RealAffinity", "ReleaseReg",
-        "Remainder", "ReopenIdx", "ResetSorter", "ResultRow", "Return", "Rewind", "RowData", "RowSetAdd", "RowSetRead",
-        "RowSetTest", "Rowid", "SCopy", "SeekEnd", "SeekGE", "SeekGT", "SeekHit", "SeekLE", "SeekLT", "SeekRowid",
-        "SeekScan", "Sequence", "SequenceTest", "ShiftLeft", "ShiftRight", "SoftNull", "Sort", "SorterCompare",
-        "SorterData", "SorterInsert", "SorterNext", "SorterOpen", "SorterSort", "String", "String8", "Subtract",
-        "Transaction", "Variable", "Yield", "ZeroOrNull",
+        "ClrSubtype", "CollSeq", "Column", "ColumnsUsed", "Compare", "Concat", "Copy", "CursorHint", "DecrJumpZero",
+        "DeferredSeek", "Delete", "Divide", "ElseEq", "EndCoroutine", "Eq", "Explain", "Filter", "FilterAdd",
+        "FinishSeek", "Found", "Ge", "Gosub", "Goto", "Gt", "Halt", "HaltIfNull", "IdxGE", "IdxGT", "IdxInsert",
+        "IdxLE", "IdxLT", "IdxRowid", "If", "IfEmpty", "IfNoHope", "IfNot", "IfNotOpen", "IfNotZero", "IfNullRow",
+        "IfPos", "Init", "InitCoroutine", "Insert", "Int64", "IntCopy", "Integer", "IsNull", "IsTrue", "IsType", "Jump",
+        "Last", "Le", "Lt", "MakeRecord", "MemMax", "Move", "Multiply", "MustBeInt", "Ne", "NewRowid", "Next",
+        "NoConflict", "Noop", "Not", "NotExists", "NotFound", "NotNull", "Null", "NullRow", "Offset", "OffsetLimit",
+        "Once", "OpenAutoindex", "OpenDup", "OpenEphemeral", "OpenPseudo", "OpenRead", "Or", "Permutation", "Prev",
+        "Real", "RealAffinity", "ReleaseReg", "Remainder", "ReopenIdx", "ResetSorter", "ResultRow", "Return", "Rewind",
+        "RowData", "RowSetAdd", "RowSetRead", "RowSetTest", "Rowid", "SCopy", "SeekEnd", "SeekGE", "SeekGT", "SeekHit",
+        "SeekLE", "SeekLT", "SeekRowid", "SeekScan", "Sequence", "SequenceTest", "ShiftLeft", "ShiftRight", "SoftNull",
+        "Sort", "SorterCompare", "SorterData", "SorterInsert", "SorterNext", "SorterOpen", "SorterSort", "String",
+        "String8", "Subtract", "Transaction", "VColumn", "VFilter", "VNext", "VOpen", "Variable", "Yield", "ZeroOrNull",
     ]
 
     private static let calls: Set<String> = [
         "AggFinal", "AggInverse", "AggStep", "AggStep1", "AggValue", "Function", "PureFunc",
     ]
 
-    /// Functions that take time in proportion to the size of their arguments and their result.
+    /// Functions that take time in proportion to the size of their arguments and their result. Those that change
+    /// JSON are missing, because they recurse for each step of a path, and the caller's thread has a small stack.
     private static let functionsOfReads: Set<String> = [
-        "abs", "avg", "count", "date", "datetime", "group_concat", "hex", "instr", "julianday", "length", "lower",
-        "ltrim", "max", "min", "octet_length", "random", "replace", "round", "row_number", "rtrim", "sign", "strftime",
-        "substr", "substring", "sum", "time", "total", "trim", "typeof", "unicode", "unixepoch", "upper",
+        "->", "->>", "abs", "avg", "ceil", "ceiling", "char", "concat", "concat_ws", "count", "current_date",
+        "current_time", "current_timestamp", "date", "datetime", "exp", "floor", "group_concat", "hex", "instr", "json",
+        "json_array", "json_array_length", "json_extract", "json_group_array", "json_group_object", "json_object",
+        "json_quote", "json_type", "json_valid", "julianday", "length", "ln", "log", "log10", "log2", "lower", "ltrim",
+        "max", "min", "mod", "nullif", "octet_length", "pow", "power", "quote", "random", "replace", "round",
+        "row_number", "rtrim", "sign", "sqrt", "strftime", "string_agg", "substr", "substring", "sum", "time",
+        "timediff", "total", "trim", "trunc", "typeof", "unicode", "unixepoch", "upper",
     ]
 
     /// Instructions that insert a row with constants and parameters, and check its constraints. None of them reads or
