@@ -64,18 +64,52 @@ import Testing
         }
     }
 
-    /// The table of the session's first write is gone, so the engine cannot reset the count with that statement.
+    /// In a trigger, `changes()` describes the previous step. Before the first step and after the trigger, it describes
+    /// the previous statement.
+    @Test(arguments: [false, true]) func triggerOfResumedSessionSeesItsOwnSteps(isInTransaction: Bool) throws {
+        let schema = """
+            \(Self.table); CREATE TABLE log (n);
+            CREATE TRIGGER r AFTER UPDATE ON t BEGIN
+                INSERT INTO log VALUES (changes()); DELETE FROM log WHERE 0; INSERT INTO log VALUES (changes());
+            END
+            """
+        let (earlier, sql) = ("INSERT INTO t (n) VALUES (0), (0), (0), (0), (0)", "UPDATE t SET n = changes()")
+        let query = "SELECT n FROM log UNION ALL SELECT n FROM t"
+        let (engine, plain) = (try TestEngine(), try PlainConnection(path: ":memory:"))
+        try engine.session().exec(schema)
+        let statements = schema.split(separator: ";", maxSplits: 3).map(String.init)
+        for sql in statements { _ = plain.run(RandomStatement(sql: sql, returnsRows: false)) }
+        let session = try engine.session("test", .protobuf)
+        if isInTransaction { try session.exec("BEGIN") }
+        for _ in 0..<3 {
+            for sql in [earlier, sql] { _ = plain.run(RandomStatement(sql: sql, returnsRows: false)) }
+            try session.exec(earlier + "; DELETE FROM log WHERE 0")
+            try Self.resume(session, changes: 5)
+            try session.exec(sql)
+        }
+        guard case .rows(let expected) = plain.run(RandomStatement(sql: query, returnsRows: true)) else {
+            Issue.record("plain SQLite has failed")
+            return
+        }
+        #expect(expected.rows.prefix(2) == [[.integer(5)], [.integer(0)]])
+        #expect(try session.query(query).rows == expected.rows)
+    }
+
+    private static func resume(_ session: TestSession, changes: Int64) throws {
+        var context = RequestContext()
+        context.resumedState = SessionState(version: 0, lastInsertRowID: 77, changes: changes, totalChanges: 9)
+        let (request, sink) = (try session.bytes(ExecSQLRequest(sql: "")), CollectingSink())
+        session.session.run(.execSQL, revision: 0, request: request, context: context, sink: sink)
+        #expect(sink.waitForEnd() == .empty)
+    }
+
     @Test(arguments: ["", "BEGIN", "BEGIN IMMEDIATE; CREATE TABLE undone (a); \(Self.update)"], [0, 5] as [Int64])
     func usedSessionResumes(beginning: String, changes: Int64) throws {
         let engine = try TestEngine()
         let session = try engine.session("test", .protobuf)
         try session.exec("CREATE TABLE gone (a); INSERT INTO gone VALUES (1); DROP TABLE gone; \(Self.table)")
         try session.exec(beginning)
-        var context = RequestContext()
-        context.resumedState = SessionState(version: 0, lastInsertRowID: 77, changes: changes, totalChanges: 9)
-        let (request, sink) = (try session.bytes(ExecSQLRequest(sql: "")), CollectingSink())
-        session.session.run(.execSQL, revision: 0, request: request, context: context, sink: sink)
-        #expect(sink.waitForEnd() == .empty)
+        try Self.resume(session, changes: changes)
         let counts = "SELECT last_insert_rowid(), changes(), total_changes()"
         #expect(try session.query(counts).rows == [[.integer(77), .integer(changes), .integer(9)]])
         try session.exec(Self.update)

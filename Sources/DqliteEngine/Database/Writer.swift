@@ -17,8 +17,6 @@ final class Writer: @unchecked Sendable {
         /// See ``EngineDefects/trustsSnapshotBeforeItOpens``.
         var trustsSnapshot = false
     #endif
-    /// The SQL of any small statement that has changed rows.
-    private var change: String?
 
     init(connection: Connection, generation: UInt64, statementCapacity: Int) {
         self.statements = StatementCache(capacity: statementCapacity)
@@ -53,30 +51,6 @@ final class Writer: @unchecked Sendable {
         return isQueryOnly
     }
 
-    /// Call this before a statement that changes rows.
-    func willChangeRows(with statement: Statement) {
-        if self.change == nil, statement.memory <= 64 << 10 { self.change = statement.sql }
-    }
-
-    /// Sets SQLite's own result of `changes()` to 0, if that is possible.
-    func forgetChanges() {
-        if self.connection.hasChanges, let change = self.change { self.connection.resetChanges(explaining: change) }
-    }
-
-    /// Does the same even if the table of that statement is gone. This is slower, because it expires all statements.
-    func clearChanges() throws(EngineError) {
-        self.forgetChanges()
-        let connection = self.connection
-        guard connection.hasChanges else { return }
-        _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, 0)
-        defer { _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_DEFENSIVE, connection.restoresDump ? 0 : 1) }
-        // Read the schema first, because SQLite would skip objects with errors while the schema is writable.
-        try connection.execute("EXPLAIN SELECT 1 FROM main.sqlite_master")
-        _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
-        defer { _ = dqlite_sqlite3_set(connection.handle, SQLITE_DBCONFIG_WRITABLE_SCHEMA, 0) }
-        try connection.execute("EXPLAIN DELETE FROM main.sqlite_master")
-    }
-
     /// Removes what the session has left on the connection, except for the values that the next one sets.
     ///
     /// - Returns: `false` if that is impossible, so that the connection must be closed.
@@ -89,9 +63,8 @@ final class Writer: @unchecked Sendable {
         if exchange(&connection.authorizer.hasAllowedQueryOnly, with: false) {
             guard (try? connection.execute("PRAGMA query_only = OFF")) != nil else { return false }
         }
-        self.forgetChanges()
         _ = (connection.takeLimitHit(), connection.takeWait(), connection.takeMemoryLimitHit())
         self.hasOwnState = false
-        return !connection.hasChanges
+        return true
     }
 }

@@ -85,10 +85,8 @@ extension StatementRunner {
         // VACUUM gives all indexes new roots.
         if statement.traits.contains(.isVacuum) { return roots }
         // Explaining a write resets the result of `changes()`.
-        let readsCounts =
-            statement.traits.contains(.changesRows) && connection.hasChanges && connection.mayCallChanges(in: statement)
         let counts = connection.counts
-        defer { if readsCounts { connection.continueCounts(from: counts) } }
+        defer { connection.counts = counts }
         var text = statement.sql
         let sql = text.withUTF8 { bytes in
             String(decoding: bytes[SQLText.firstToken(in: UnsafeRawBufferPointer(bytes))...], as: UTF8.self)

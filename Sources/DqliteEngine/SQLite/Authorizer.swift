@@ -85,8 +85,6 @@ final class Authorizer {
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
     var hasAllowedQueryOnly = false
-    /// Whether a CTE, view, or trigger of any statement has called `changes()` or `total_changes()`.
-    private(set) var hasSeenChangesInside = false
     /// How often a statement may have changed a setting that outlasts its transaction. Changes of TEMP objects count if
     /// they appear while a statement runs, because its traits do not show them.
     var stateChanges: UInt64 = 0
@@ -154,12 +152,7 @@ final class Authorizer {
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: if isInside { self.findings.hasWritingTrigger = true }
         case SQLITE_FUNCTION
         where sqlite3_stricmp(function, "changes") == 0 || sqlite3_stricmp(function, "total_changes") == 0:
-            if isInside {
-                self.findings.readsChangesInside = true
-                self.hasSeenChangesInside = true
-            } else {
-                self.findings.readsChanges = true
-            }
+            if isInside { self.findings.readsChangesInside = true } else { self.findings.readsChanges = true }
         default: break
         }
     }

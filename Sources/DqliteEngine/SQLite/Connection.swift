@@ -182,67 +182,6 @@ final class Connection {
             rowsAffected: UInt64(max(0, self.counts.latest)))
     }
 
-    /// The results of `changes()` and `total_changes()`.
-    struct ChangeCounts: Equatable {
-        var latest: Int64 = 0
-        var total: Int64 = 0
-    }
-
-    /// The counts of the session's earlier connection, without the changes of this connection's earlier sessions.
-    /// ``rowsHaveChanged()`` sets `latest` to 0.
-    private var earlierCounts = ChangeCounts()
-    private var replacesCounts = false
-
-    /// Whether SQLite's own result of `changes()` is not 0.
-    var hasChanges: Bool { sqlite3_changes64(self.handle) != 0 }
-
-    var counts: ChangeCounts {
-        let latest = sqlite3_changes64(self.handle)
-        return ChangeCounts(
-            latest: latest == 0 ? self.earlierCounts.latest : latest,
-            total: self.earlierCounts.total + sqlite3_total_changes64(self.handle))
-    }
-
-    /// Continues the counts of the session's earlier connection. SQLite cannot set them, so this replaces the functions
-    /// that return them.
-    func continueCounts(from earlier: ChangeCounts) {
-        self.earlierCounts = earlier
-        self.earlierCounts.total -= sqlite3_total_changes64(self.handle)
-        // Do this only once, because SQLite compiles all statements again afterwards.
-        guard self.earlierCounts != ChangeCounts() || self.authorizer.isStateless,
-            !exchange(&self.replacesCounts, with: true)
-        else { return }
-        let context = Unmanaged.passUnretained(self).toOpaque()
-        let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
-        sqlite3_create_function_v2(
-            self.handle, "changes", 0, flags, context,
-            { call, _, _ in sqlite3_result_int64(call, Connection.of(call).visibleChanges) }, nil, nil, nil)
-        sqlite3_create_function_v2(
-            self.handle, "total_changes", 0, flags, context,
-            { call, _, _ in sqlite3_result_int64(call, Connection.of(call).counts.total) }, nil, nil, nil)
-    }
-
-    /// The result of `changes()`. A request without a session counts from 0, as on a new connection.
-    private var visibleChanges: Int64 {
-        let counts = self.counts
-        return self.authorizer.isStateless && counts.total == 0 ? 0 : counts.latest
-    }
-
-    private static func of(_ call: OpaquePointer?) -> Connection { Self.of(context: sqlite3_user_data(call)) }
-
-    private static func of(context: UnsafeMutableRawPointer?) -> Connection {
-        Unmanaged<Connection>.fromOpaque(context!).takeUnretainedValue()
-    }
-
-    /// Discards the result of `changes()` from the session's earlier connection. Call this after a statement has
-    /// inserted, updated, or deleted rows, or has failed to do so.
-    func rowsHaveChanged() { self.earlierCounts.latest = 0 }
-
-    /// Sets the result of `changes()` to 0 if a statement that would have changed rows could not begin, as SQLite does.
-    func resetChanges(of statement: Statement) {
-        if statement.traits.contains(.changesRows) { self.resetChanges(explaining: statement.sql) }
-    }
-
     /// Returns `true` if a statement that has just failed may have left changes. OR FAIL and RAISE(FAIL) keep theirs.
     /// In a transaction, so does an error that SQLite has not expected, such as a value of the wrong type.
     ///
@@ -251,7 +190,9 @@ final class Connection {
     ///   - total: The value of `counts.total` before the statement. The changes of triggers raise it even if SQLite
     ///     undoes them.
     func mayHaveKeptRows(of statement: Statement, after code: Int32, since total: Int64) -> Bool {
-        if self.counts.total != total, self.hasChanges || Bytecode.mayFailWithoutUndoing(statement, on: self) ?? true {
+        if self.counts.total != total,
+            self.counts.latest != 0 || Bytecode.mayFailWithoutUndoing(statement, on: self) ?? true
+        {
             return true
         }
         // SQLITE_CONSTRAINT_DATATYPE is the only constraint that has no resolution.
@@ -261,8 +202,9 @@ final class Connection {
         return Bytecode.expectsErrors(statement, on: self).map { !$0 } ?? (sqlite3_errcode(self.handle) != SQLITE_ERROR)
     }
 
-    /// SQLite sets the result of `changes()` to 0 when it explains a statement that changes rows.
-    func resetChanges(explaining sql: String) { try? self.execute("EXPLAIN \(sql)") }
+    private static func of(context: UnsafeMutableRawPointer?) -> Connection {
+        Unmanaged<Connection>.fromOpaque(context!).takeUnretainedValue()
+    }
 
     /// The message of the last error.
     var message: String { self.missingDefinition?.message ?? String(cString: sqlite3_errmsg(self.handle)) }

@@ -133,9 +133,6 @@ final class Statement {
         guard self.examined != self.recompilations, self.examinations < 8 else { return }
         self.examinations += 1
         self.examined = self.recompilations
-        self.hasBriefInstructions = false
-        // Explaining a write would reset the result of `changes()` that it is about to read.
-        if self.traits.contains(.changesRows), connection.hasChanges, connection.mayCallChanges(in: self) { return }
         let isUpdate = sqlite3_sql(self.handle).map {
             SQLText.begins(UnsafeRawBufferPointer(start: $0, count: strlen($0)), with: "UPDATE")
         }
@@ -143,7 +140,10 @@ final class Statement {
             self.access = isUpdate == true ? .update : self.traits.contains(.changesRows) ? .insert : .select
         }
         self.trialOfWrite = nil
+        // Explaining a write resets the result of `changes()` that it may be about to read.
+        let counts = connection.counts
         self.hasBriefInstructions = Bytecode.isBrief(self.sql, as: self.access, on: connection) ?? false
+        connection.counts = counts
         guard self.hasBriefInstructions, self.access == .update || self.access == .insert else { return }
         self.trialOfWrite =
             self.access == .update ? Trial(ofUpdate: self, on: connection) : Trial(ofInsertOn: connection)

@@ -48,7 +48,7 @@ extension StatementRunner {
     private func own(_ writer: Writer) {
         writer.connection.progress.stopFlag = self.stopFlag
         sqlite3_set_last_insert_rowid(writer.connection.handle, self.lastInsertRowID)
-        writer.connection.continueCounts(from: self.counts)
+        writer.connection.counts = self.counts
         self.overlay = writer
         self.database.overlayOpened(by: self.number, memory: writer.connection.lastSize)
     }

@@ -36,10 +36,7 @@ extension StatementRunner {
         let counts = Connection.ChangeCounts(latest: state.changes, total: state.totalChanges)
         if let writer = self.overlay {
             if let place = self.place(from: thread) { return .moves(place) }
-            writer.connection.isBrief = false
-            writer.connection.progress.begin(isBrief: false)
-            try writer.clearChanges()
-            writer.connection.continueCounts(from: counts)
+            writer.connection.counts = counts
             sqlite3_set_last_insert_rowid(writer.connection.handle, state.lastInsertRowID)
         }
         self.lastInsertRowID = state.lastInsertRowID

@@ -25,7 +25,7 @@ extension StatementRunner {
                     self.lastInsertRowID = Connection.noRowID
                     self.counts = Connection.ChangeCounts()
                     if let overlay = self.overlay {
-                        overlay.connection.continueCounts(from: self.counts)
+                        overlay.connection.counts = self.counts
                         sqlite3_set_last_insert_rowid(overlay.connection.handle, Connection.noRowID)
                     }
                 }
@@ -217,20 +217,6 @@ extension StatementRunner {
         return nil
     }
 
-    /// Keeps `changes()` and `total_changes()` from describing earlier requests without a session.
-    private func hideEarlierChanges(from statement: Statement, on connection: Connection) throws(EngineError) {
-        guard !self.running.effects.hasChangedRows else { return }
-        if statement.traits.contains(.readsChanges) {
-            throw EngineError(
-                code: FailureCode.error,
-                message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
-        }
-        // After each run of a trigger, SQLite restores the earlier count, which the next run would see.
-        if statement.traits.contains(.changesRows), connection.authorizer.hasSeenChangesInside {
-            self.overlay?.forgetChanges()
-        }
-    }
-
     private func bind() throws(EngineError) {
         let execution = self.running
         let (statement, connection) = self.current
@@ -251,7 +237,12 @@ extension StatementRunner {
                 code: FailureCode.range,
                 message: "too few parameters: the statement takes \(statement.parameterCount), but got \(available)")
         }
-        if self.isStateless { try self.hideEarlierChanges(from: statement, on: connection) }
+        // The caller may expect the counts of an earlier request.
+        if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows {
+            throw EngineError(
+                code: FailureCode.error,
+                message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
+        }
         connection.isBrief = false
         do {
             execution.rest.parameterCount = available - (try statement.bind(&parameters, available: available))
@@ -268,10 +259,7 @@ extension StatementRunner {
         }
         let traits = statement.traits
         if traits.contains(.readsPragma) { connection.refreshSchema() }
-        if traits.contains(.changesRows) {
-            self.overlay?.willChangeRows(with: statement)
-            execution.run.earlierTotal = connection.counts.total
-        }
+        if traits.contains(.changesRows) { execution.run.earlierTotal = connection.counts.total }
         execution.run.mayCommitTemporary = traits.contains(.mayCommit) && connection.isWritingTemporary
         // A request that accepts stale data needs no proof of leadership, but only as long as it reads.
         if self.holdsWriteLock { execution.gate.isProven = false }
@@ -290,8 +278,7 @@ extension StatementRunner {
             execution.run.hasSavepoint = true
         }
         if connection.view == .overlay, !connection.isWriting { connection.evictedPages(resetting: true) }
-        // `examine` decides whether later runs are brief enough for the caller's thread. It uses EXPLAIN, which resets
-        // the number of changed rows. So examine a write before it runs.
+        // `examine` decides whether later runs are brief enough for the caller's thread.
         if traits.contains(.changesRows), !statement.isLong, self.isInWriteTransaction(on: connection) {
             statement.examine(on: connection)
         }
@@ -389,10 +376,7 @@ extension StatementRunner {
             self.assertMayWrite()
             connection.definitions?.committed(on: connection)
         }
-        if traits.contains(.changesRows) {
-            execution.effects.hasChangedRows = true
-            connection.rowsHaveChanged()
-        }
+        if traits.contains(.changesRows) { execution.effects.hasChangedRows = true }
         // Other connections load new statistics only when they read the schema again, so raise the schema's version. In
         // autocommit mode, this is a second transaction, but it is in the same commit group as the first.
         if self.holdsWriteLock, traits.contains(.writes), connection.authorizer.findings.changesStatistics {

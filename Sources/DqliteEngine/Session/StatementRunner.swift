@@ -245,7 +245,6 @@ final class StatementRunner: @unchecked Sendable {
             while statement.step() == SQLITE_ROW {}
         }
         let code = statement.reset()
-        if statement.traits.contains(.changesRows) { connection.rowsHaveChanged() }
         if !isActive, let total = execution.run.earlierTotal,
             connection.mayHaveKeptRows(of: statement, after: code, since: total)
         {

@@ -78,8 +78,7 @@ extension StatementRunner {
             try connection.execute("SAVEPOINT \(name)")
         }
         // On the leader, each transaction has a new session.
-        self.overlay?.forgetChanges()
-        connection.continueCounts(from: Connection.ChangeCounts())
+        connection.counts = Connection.ChangeCounts()
         sqlite3_set_last_insert_rowid(connection.handle, 0)
     }
 }

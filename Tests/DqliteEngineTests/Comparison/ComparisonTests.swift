@@ -8,7 +8,6 @@ import Testing
 @Suite("Comparison with plain SQLite", .exclusive, .serialized)
 struct ComparisonTests {
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
-    /// Seed 120 has a known difference with SQLite 3.40: on a replaced connection, DROP TABLE keeps `changes()`.
     static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(4, full: 100)
 
     @Test("random statements in several sessions have the same results as in plain SQLite")
