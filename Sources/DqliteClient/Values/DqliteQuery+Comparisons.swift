@@ -18,33 +18,63 @@ extension DqliteQuery {
         let (values, types) = (self.bindings.values, self.bindings.types)
         let numbers = values.indices.filter { values[$0].isNumberAsText }
         guard !numbers.isEmpty || !types.isEmpty else { return nil }
-        let meanings = numbers.map { ($0, SQLParameter(.numberAsText)) } + types.map { ($0.index, $0.type.parameter) }
-        let outline = SQLOutline(self.sql)
-        guard meanings.contains(where: { outline.mayMatter($0.1) }) else { return nil }
-        let adapted = AdaptedSQL(self.sql, parameters: Dictionary(meanings) { $1 }, adaptsOrder: true)
-        // The request reports a wrong number of values.
-        guard values.count == adapted.valueCount else { return nil }
-        if let problem = adapted.problem { throw DqliteError(.invalidQuery, reason: problem) }
-        guard let pieces = adapted.pieces else { return nil }
-
-        let typed = Dictionary(types.map { ($0.index, $0.type) }) { $1 }
-        var (query, names) = (DqliteQuery(unsafeSQL: "", isReadOnly: self.isReadOnly), AdaptedSQL.Names(in: pieces))
-        for piece in pieces {
-            switch piece {
-            case .sql(let sql): query.sql += sql
-            case .value(let index, let form):
-                let other = try typed[index]?.text(as: form)
-                let (placeholder, isNew) = names.next(index, form)
-                // Without an affinity, the number leaves the other operand as it is, so its index remains usable.
-                query.sql += other?.isNumber == true ? "(+CAST(\(placeholder) AS NUMERIC))" : placeholder + " "
-                guard isNew else { continue }
-                // The invalid placeholder `?0` has no value.
-                query.bindings.append(
-                    other.map { .text($0.text) } ?? (values.indices.contains(index) ? values[index] : .null))
-            }
+        var parameters = numbers.map { AdaptationCache.Parameter(index: $0, type: SQLParameter(.numberAsText)) }
+        for (index, type) in types {
+            parameters.append(.init(index: index, type: type.parameter, fitsIntoNumber: type.fitsIntoNumber))
         }
+        let outline = SQLOutline(self.sql)
+        guard parameters.contains(where: { outline.mayMatter($0.type) }) else { return nil }
+        let key = AdaptationCache.Key(sql: self.sql, valueCount: values.count, parameters: parameters)
+        guard let adaptation = try AdaptationCache.shared.adaptation(for: key, otherwise: Adaptation.make) else {
+            return nil
+        }
+        var typed = [TypedText?](repeating: nil, count: values.count)
+        for (index, type) in types where typed.indices.contains(index) { typed[index] = type }
+        var adapted: [DqliteValue] = []
+        adapted.reserveCapacity(adaptation.values.count)
+        for (index, form) in adaptation.values {
+            // The invalid placeholder `?0` has no value.
+            let exists = values.indices.contains(index)
+            adapted.append(exists ? try typed[index]?.text(as: form).map { .text($0) } ?? values[index] : .null)
+        }
+        var query = DqliteQuery(
+            unsafeSQL: adaptation.sql, bindings: DqliteBindings(adapted), isReadOnly: self.isReadOnly)
         query.sendsSQLUnchanged = true
         return query
+    }
+}
+
+extension Adaptation {
+    /// Adapts SQL, or returns `nil` if it stays as it is.
+    fileprivate static func make(for key: AdaptationCache.Key) throws(DqliteError) -> Adaptation? {
+        let parameters = Dictionary(key.parameters.map { ($0.index, $0) }) { $1 }
+        let adapted = AdaptedSQL(key.sql, parameters: parameters.mapValues(\.type), adaptsOrder: true)
+        // The request reports a wrong number of values.
+        guard key.valueCount == adapted.valueCount else { return nil }
+        if let problem = adapted.problem { throw DqliteError(.invalidQuery, reason: problem) }
+        guard let pieces = adapted.pieces else { return nil }
+        var (adaptation, names) = (Adaptation(), AdaptedSQL.Names(in: pieces))
+        for piece in pieces {
+            switch piece {
+            case .sql(let sql): adaptation.sql += sql
+            case .value(let index, let form):
+                let (placeholder, isNew) = names.next(index, form)
+                // Without an affinity, the number leaves the other operand as it is, so its index remains usable.
+                adaptation.sql +=
+                    parameters[index]?.isNumber(as: form) == true
+                    ? "(+CAST(\(placeholder) AS NUMERIC))" : placeholder + " "
+                if isNew { adaptation.values.append((index, form)) }
+            }
+        }
+        return adaptation
+    }
+}
+
+extension AdaptationCache.Parameter {
+    /// Returns `true` if the text for a form stands for a number.
+    fileprivate func isNumber(as form: SQLParameter.Form) -> Bool {
+        guard form != .stored, self.type.shape == .value else { return false }
+        return self.type.meaning == .date || self.type.meaning == .decimal && (form != .number || self.fitsIntoNumber)
     }
 }
 
@@ -68,20 +98,23 @@ extension TypedText {
         }
     }
 
+    /// `false` for a decimal that SQLite would round.
+    fileprivate var fitsIntoNumber: Bool { if case .decimal(let number) = self { number.fitsIntoNumber } else { true } }
+
     /// Returns the text to bind for a form, or `nil` if that is the stored form.
-    fileprivate func text(as form: SQLParameter.Form) throws(DqliteError) -> (text: String, isNumber: Bool)? {
+    fileprivate func text(as form: SQLParameter.Form) throws(DqliteError) -> String? {
         switch (self, form) {
         case (_, .stored), (.day, _): return nil
-        case (.decimal(let number), .number) where !number.fitsIntoNumber: return nil
-        case (.decimal(let number), .exactNumber) where !number.fitsIntoNumber:
+        case (.decimal, .number) where !self.fitsIntoNumber: return nil
+        case (.decimal, .exactNumber) where !self.fitsIntoNumber:
             throw DqliteError(.invalidQuery, reason: DqliteForm.ShortDecimal.tooLong)
-        case (.decimal, _), (.date, _): return (self.json, true)
-        case (.uuid(let uuid), _): return (uuid.uuidString, false)
+        case (.decimal, _), (.date, _): return self.json
+        case (.uuid(let uuid), _): return uuid.uuidString
         case (.list(let elements), _):
             var kept: [TypedText] = []
             for element in elements where try element.text(as: form) != nil { kept.append(element) }
-            return (TypedText.list(kept).json, false)
-        case (.array(let stored, _), _): return (stored, false)
+            return TypedText.list(kept).json
+        case (.array(let stored, _), _): return stored
         }
     }
 }

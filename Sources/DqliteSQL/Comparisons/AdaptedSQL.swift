@@ -1,12 +1,12 @@
 /// A parameter whose stored form is text that SQLite does not compare correctly everywhere.
-package struct SQLParameter {
-    package enum Meaning {
+package struct SQLParameter: Hashable, Sendable {
+    package enum Meaning: Sendable {
         case decimal, date, day, uuid
         /// A `String` with a number.
         case numberAsText
     }
 
-    package enum Shape {
+    package enum Shape: Sendable {
         case value
         /// A JSON array with the stored forms of such values.
         case list
@@ -40,7 +40,7 @@ package struct SQLParameter {
 }
 
 /// The known kind of a value in a comparison.
-package enum SQLValueKind {
+package enum SQLValueKind: Sendable {
     /// A name that may be a column. If it is, SQLite converts a parameter to its type.
     case column
     /// NULL, or a value that compares correctly with the stored form of a parameter.

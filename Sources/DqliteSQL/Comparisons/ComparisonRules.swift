@@ -214,14 +214,15 @@ struct ComparisonRules {
     }
 
     /// Compares as numbers, except for text that is so close that rounding could matter. Such text has the same sign,
-    /// so the position of its point and then its digits decide. The first condition lets SQLite use an index.
+    /// so the position of its point and then its digits decide. The first condition lets SQLite use an index. With
+    /// LIKE, a node would never run the statement on the caller's thread.
     private static func exactOrder(_ x: SQLExpression, _ operation: String, _ d: SQLExpression) -> SQLExpression {
         let isLess = operation.hasPrefix("<")
         func digits(_ text: SQLExpression) -> SQLExpression { "instr(\(text) || '.', '.'), rtrim(\(text), '0.')" }
         return """
             \(x) \(sql: isLess ? "<=" : ">=") CAST(\(d) \(sql: isLess ? "+" : "-") abs(\(d) * 1e-12) AS NUMERIC) AND \
             CASE WHEN typeof\(x) = 'text' AND abs(\(x) * 1.0 - \(d)) < abs(\(d) * 1e-12) AND NOT instr(\(x), 'e') \
-            THEN iif(\(d) LIKE '-%', \(digits(x)) \(sql: self.mirrored(operation)) \(digits(d)), \
+            THEN iif(instr(\(d), '-') = 1, \(digits(x)) \(sql: self.mirrored(operation)) \(digits(d)), \
             \(digits(x)) \(sql: operation) \(digits(d))) ELSE \(x) \(sql: operation) CAST(\(d) AS NUMERIC) END
             """
     }
