@@ -40,6 +40,8 @@ import Testing
             "SQL of migrations that [share a transaction](migrations.md#apply-migrations)": Self.size(
                 MigrationGroups.maximumSize),
             "Values in a part of [many rows](queries.md#many-rows)": "\(RowParts.Limits().partValues)",
+            "SQL with [adapted comparisons](comparisons.md) that the process remembers":
+                Self.size(AdaptationCache.maximumSize),
             "Databases that migrate": "\(SharedMigrations.limit)",
             "Seeds and stored members": "\(LeaderSearch<Int>.maximumAddresses)",
             "Bytes in the name of a database": "\(DatabaseName.maximumLength)",
