@@ -13,27 +13,30 @@ struct ChildReader: ~Copyable {
         fileprivate var offset = 0
 
         @usableFromInline
-        mutating func next() -> DqliteRow? {
+        mutating func next(file: String, line: Int) -> DqliteRowDecoder? {
             guard self.count > 0 else { return nil }
-            let row = DqliteRow(memory: self.memory, offset: self.offset)
+            let offset = self.offset
             self.count -= 1
-            self.offset += CellRow(at: self.memory.writtenRows + self.offset).size
-            return row
+            self.offset += CellRow(at: self.memory.writtenRows + offset).size
+            return DqliteRowDecoder(DqliteRow(memory: self.memory, offset: offset), file: file, line: line)
         }
     }
 
     @usableFromInline typealias Receiver = (inout Rows) throws(DqliteDecodingError) -> Void
 
-    /// The JSON of the current keys, and the columns for which they stand.
-    private var shape: (keys: [UInt8], columns: DqliteColumns)?
-    private var hasNewShape = false
+    /// The JSON of the current keys, and the columns for which they stand, or `nil` before the first object.
+    private var keys: [UInt8]
+    private var keyCount: Int
+    private var columns: DqliteColumns?
     /// The memory of the rows that the receiver does not have yet.
     private var memory: UnsafeMutableRawBufferPointer
     private var writer: CellRowsWriter
     private var rowCount = 0
 
     private init(shape: (keys: [UInt8], columns: DqliteColumns)?) {
-        self.shape = shape
+        self.keys = shape?.keys ?? []
+        self.keyCount = shape?.columns.count ?? 0
+        self.columns = shape?.columns
         self.memory = .allocate(byteCount: 16 << 10, alignment: 8)
         self.writer = CellRowsWriter(self.memory.baseAddress!, capacity: self.memory.count)
     }
@@ -46,12 +49,15 @@ struct ChildReader: ~Copyable {
         guard var text = try String?.decode(from: cell) else { return true }
         // The children of all parents share their columns, which remember how a record finds its values.
         let parent = cell.memory.columns
-        var reader = ChildReader(shape: parent.children.withLock { $0[cell.columnIndex] })
+        let known = parent.children.withLock { $0[cell.columnIndex] }
+        var reader = ChildReader(shape: known)
         let isValid = try text.withUTF8 { bytes in
             Result { () throws(DqliteDecodingError) in try reader.readAll(UnsafeRawBufferPointer(bytes), receive) }
         }.get()
         try reader.flush(to: receive)
-        if reader.hasNewShape { parent.children.withLock { [shape = reader.shape] in $0[cell.columnIndex] = shape } }
+        if let columns = reader.columns, columns !== known?.columns {
+            parent.children.withLock { [keys = reader.keys] in $0[cell.columnIndex] = (keys, columns) }
+        }
         return isValid
     }
 
@@ -100,18 +106,19 @@ struct ChildReader: ~Copyable {
         // The row begins with one word. Each cell has two, and its text is padded to whole words.
         try self.flush(to: receive, reserving: 8 + 24 * keys.count + end.position - json.position)
         let text = keys.flatMap { $0.bytes + [JSONScanner.endOfKey] }
-        if text != self.shape?.keys {
+        if self.columns == nil || text != self.keys {
             let names = keys.compactMap { $0.withString { String(decoding: $0, as: UTF8.self) } }
             guard names.count == keys.count else { return false }
-            self.shape = (text, DqliteColumns(names: names))
-            self.hasNewShape = true
+            self.keys = text
+            self.keyCount = keys.count
+            self.columns = DqliteColumns(names: names)
         }
         return self.writeRow(&json)
     }
 
     private mutating func writeRow(_ json: inout JSONScanner) -> Bool {
-        guard let (keys, columns) = self.shape,
-            keys.withUnsafeBytes({ json.writeRow(keys: $0, count: columns.count, to: &self.writer) })
+        guard self.columns != nil,
+            self.keys.withUnsafeBytes({ json.writeRow(keys: $0, count: self.keyCount, to: &self.writer) })
         else { return false }
         self.rowCount += 1
         return true
@@ -119,7 +126,7 @@ struct ChildReader: ~Copyable {
 
     /// Passes the complete rows on, and makes room for at least `size` bytes.
     private mutating func flush(to receive: Receiver, reserving size: Int = 0) throws(DqliteDecodingError) {
-        if self.rowCount > 0, let columns = self.shape?.columns {
+        if self.rowCount > 0, let columns = self.columns {
             let written = UnsafeRawBufferPointer(rebasing: self.memory[..<self.writer.count])
             var rows = Rows(memory: RowMemory(columns: columns, rows: written), count: self.rowCount)
             try receive(&rows)

@@ -21,8 +21,11 @@ public struct DqliteChildren<Record: DqliteRecord>: DqliteDecodable {
         var children: [Record] = []
         let isValid = try ChildReader.read(cell) { rows throws(DqliteDecodingError) in
             if children.isEmpty { children.reserveCapacity(rows.count) }
-            while let row = rows.next() {
-                children.append(try row.decode(Record.self, file: cell.file, line: cell.line))
+            var isInOrder = false
+            while var row = rows.next(file: cell.file, line: cell.line) {
+                if !isInOrder { try row.arrangeColumns(for: Record.self, in: nil) }
+                isInOrder = row.reordered == nil
+                children.append(try Record(from: &row))
             }
         }
         guard isValid else { throw ChildReader.error(in: cell, as: Self.self) }
