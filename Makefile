@@ -45,7 +45,7 @@ test-release: ## Check the packages, sanitizers, and planted defects (STAGES="A 
 	@scripts/test-long --release $(or $(MINUTES),50) "$(STAGES)"
 
 lint: ## Check formatting and prose, and run the linters for other languages
-	@scripts/install-dependencies sqlite lint pip python-package
+	@scripts/install-dependencies sqlite lint libpq pip python-package
 	@swift format lint --strict --recursive --parallel $$(scripts/swift-sources)
 	@scripts/lint-prose
 	@scripts/lint-other-languages

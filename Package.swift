@@ -247,6 +247,9 @@ let package = Package(
                 serviceLifecycle,
             ],
             path: "Benchmarks/EmbeddedBenchmark", swiftSettings: settings),
+        .executableTarget(
+            name: "feature-benchmark", dependencies: ["BenchmarkSupport", "CDqliteSQLite", "Dqlite", logging],
+            path: "Benchmarks/FeatureBenchmark", swiftSettings: settings, plugins: ["DqliteQueriesPlugin"]),
 
         // Generator for the protocol's code and documentation.
         .executableTarget(

@@ -47,3 +47,16 @@ struct OwnSubject: Subject {
         return Double(count) / (clock.now - began).inSeconds
     }
 }
+
+extension Rounds {
+    /// Prints the time that a read takes in two subjects, with 1 and 16 tasks.
+    func compareReads(_ title: String, _ operation: Operation, _ first: OwnSubject, _ second: OwnSubject) async throws {
+        Self.showTitles("\(title), us", first.name, second.name)
+        for tasks in [1, 16] {
+            let results = try await self.run(
+                { 1e6 / (try await first.rate(of: operation, tasks: tasks, time: self.time)) },
+                { 1e6 / (try await second.rate(of: operation, tasks: tasks, time: self.time)) })
+            Self.show("\(tasks) at a time", results, digits: 2)
+        }
+    }
+}

@@ -1,17 +1,15 @@
-import BenchmarkSupport
-
 /// The rounds in which the two sides of a comparison alternate.
-struct Rounds {
-    let count: Int
+package struct Rounds: Sendable {
+    package let count: Int
     /// The length of one side's part of a round.
-    let time: Duration
+    package let time: Duration
 
-    init(isQuick: Bool) {
+    package init(isQuick: Bool) {
         (self.count, self.time) = isQuick ? (1, .milliseconds(100)) : (9, .milliseconds(500))
     }
 
     /// Returns the results of both sides for each round.
-    func run<First, Second>(
+    package func run<First, Second>(
         _ first: () async throws -> First, _ second: () async throws -> Second
     ) async throws -> [(First, Second)] {
         var results: [(First, Second)] = []
@@ -27,23 +25,12 @@ struct Rounds {
         return results
     }
 
-    /// Prints the time that a read takes in two subjects, with 1 and 16 tasks.
-    func compareReads(_ title: String, _ operation: Operation, _ first: OwnSubject, _ second: OwnSubject) async throws {
-        Self.showTitles("\(title), us", first.name, second.name)
-        for tasks in [1, 16] {
-            let results = try await self.run(
-                { 1e6 / (try await first.rate(of: operation, tasks: tasks, time: self.time)) },
-                { 1e6 / (try await second.rate(of: operation, tasks: tasks, time: self.time)) })
-            Self.show("\(tasks) at a time", results, digits: 2)
-        }
-    }
-
-    static func showTitles(_ title: String, _ first: String, _ second: String) {
+    package static func showTitles(_ title: String, _ first: String, _ second: String) {
         printLine(title.padded(40), first.leftPadded(13), second.leftPadded(13), "  ratio  range")
     }
 
     /// Prints the medians of both sides, and the median and the range of the rounds' ratios.
-    static func show(_ title: String, _ results: [(Double, Double)], digits: Int) {
+    package static func show(_ title: String, _ results: [(Double, Double)], digits: Int) {
         let ratios = results.map { $0 / $1 }.sorted()
         printLine(
             "  " + title.padded(38), format(median(results.map(\.0)), digits).leftPadded(13),
