@@ -7,10 +7,11 @@ extension PlainDatabase {
     /// Returns the indexes whose entries depend on expressions, or all with ``reindexes``. Their expressions use only
     /// functions that every SQLite has, because rule 67 covers the other names.
     func rebuildableIndexes() throws(EngineError) -> [String] {
+        // With a plain JOIN, SQLite reads `s` first, and lists the indexes of each table once for each index of any.
         let query = """
             SELECT i.name, ifnull(s.sql, ''), t.sql, EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE hidden = 2)
             FROM sqlite_schema AS t CROSS JOIN pragma_index_list(t.name) AS i
-                JOIN sqlite_schema AS s ON s.type = 'index' AND s.name = i.name
+                CROSS JOIN sqlite_schema AS s ON s.type = 'index' AND s.name = i.name
             WHERE t.type = 'table' AND t.rootpage > 0 AND (\(self.reindexes ? 1 : 0) OR i.partial OR EXISTS (
                 SELECT 1 FROM pragma_index_xinfo(i.name) AS c WHERE c.cid = -2
                     OR c.cid IN (SELECT cid FROM pragma_table_xinfo(t.name) WHERE hidden = 2)))
