@@ -47,6 +47,8 @@ import Testing
     @Test(arguments: [
         ("id", "due", " DESC NULLS FIRST", "due DESC NULLS FIRST"),
         ("id", "(due + :a)", " COLLATE NOCASE", "(due + ?2) COLLATE NOCASE"),
+        ("id", "max(due, 1)", "", "max(due, 1)"),
+        ("id", "(SELECT max(id) FROM task)", "", "(SELECT max(id) FROM task)"),
         ("id", "name", "", "name COLLATE BINARY"), ("id", "+name", "", "(+name) COLLATE BINARY"),
         ("id", "name COLLATE NOCASE", "", "name COLLATE NOCASE"),
         ("id", "name", " COLLATE NOCASE", "name COLLATE NOCASE"),
@@ -74,6 +76,7 @@ import Testing
         "SELECT rank() OVER (ORDER BY CASE WHEN :f THEN due END) FROM task",
         "SELECT DISTINCT owner FROM task ORDER BY CASE WHEN :f THEN due END",
         "SELECT name FROM task GROUP BY owner ORDER BY CASE WHEN :f THEN max(due) END",
+        "SELECT name, count(*) FROM task ORDER BY CASE WHEN :f THEN max(due) END",
     ])
     func otherShapesStay(_ sql: String) throws { #expect(try self.function(sql).parts.isEmpty) }
 
@@ -86,6 +89,9 @@ import Testing
         #expect(
             self.warnings("\(select) WHERE (:owner IS NULL OR owner = :owner) ORDER BY \(Self.choice) LIMIT 20")
                 == ["with sort = 'due' and only the filter owner, this statement sorts without an index"])
+        #expect(
+            self.warnings("\(select) WHERE id IN (:ids) ORDER BY \(Self.choice)")
+                == ["with sort = 'new' or sort = 'due', this statement sorts without an index"])
         let flags = "CASE WHEN :byDue THEN due END, CASE WHEN :byAge THEN created END, id"
         #expect(self.warnings("\(select) ORDER BY \(flags) LIMIT 20") == [])
     }

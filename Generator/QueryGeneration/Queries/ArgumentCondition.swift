@@ -10,7 +10,7 @@ struct ArgumentCondition: Hashable {
         case equals([UInt8])
     }
 
-    /// What a test can tell about an argument.
+    /// An argument, as far as tests can tell it from others.
     enum Argument: Hashable {
         case null
         case flag(Bool)

@@ -223,6 +223,11 @@ struct OptionalFilters {
                 isStrict ? result.strictly : result.atAll
             else { return nil }
         }
+        // A virtual table learns of an order only if all terms are its columns, and can then reject it.
+        for term in parts.indices where parts[term].kind != .filter && !parts[term].switches.isEmpty {
+            let alone = RewriteCheck.sent(Self.pieces(of: parts) { $0 == term || parts[$0].kind == .filter })
+            guard let alone, (try? self.database.prepare(alone.numbered())) != nil else { return nil }
+        }
         return parts
     }
 

@@ -149,9 +149,11 @@ struct OrderTerms {
         // `min` and `max` choose the row from which a group takes its other columns, and a window sorts the rows that
         // other windows number.
         let choosesRows = expression.contains { token in
-            sql.isWord(token, "OVER")
-                || select.isGrouped && ["min", "max"].contains(sql.name(token)?.lowercased())
-                    && sql.isSymbol(token + 1, "(")
+            guard ["min", "max"].contains(sql.name(token)?.lowercased()), sql.isSymbol(token + 1, "(") else {
+                return sql.isWord(token, "OVER")
+            }
+            let arguments = sql.items(token + 2..<sql.end(from: token + 2, depth: sql.depths[token] + 1))
+            return arguments.count == 1 && (select.isGrouped || !sql.isWord(expression.lowerBound + 1, "SELECT"))
         }
         guard !choosesRows else { return false }
         // Without its last reference to the outer query, a subquery would run once instead of for each row.

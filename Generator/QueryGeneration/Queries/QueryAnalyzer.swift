@@ -101,9 +101,12 @@ struct QueryAnalyzer {
                 warnings.append((offset, message, names, choice.order))
             }
         }
-        for (offset, message, names, order) in warnings {
-            let filters: String? = names.isEmpty ? nil : "only the filter \(names.joined(separator: " or "))"
-            let arguments: String = [order, filters].compactMap(\.self).joined(separator: " and ")
+        while let (offset, message, names, _) = warnings.first {
+            let orders: [String] = warnings.filter { $0.message == message && $0.filters == names }.compactMap(\.order)
+            warnings.removeAll { $0.message == message && $0.filters == names }
+            let filters: String = names.isEmpty ? "" : "only the filter \(names.joined(separator: " or "))"
+            let arguments: String = [orders.joined(separator: " or "), filters].filter { !$0.isEmpty }
+                .joined(separator: " and ")
             let condition: String = arguments.isEmpty ? "" : "with \(arguments), "
             diagnostics.warning(query.sql.file, offset, condition + message + forms.adviceForPlan)
         }

@@ -10,7 +10,8 @@ extension FilterComparison {
         var names = first.columns.map(\.name)
         if self.random.once(in: 3) {
             from += " \(self.pick(["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"])) \(second.name) b USING (c0)"
-            scope += second.columns.map { ("b.\($0.name)", $0.kind) }
+            // In a RIGHT JOIN, SQLite 3.40 can return NULL for a VIRTUAL column that has an index.
+            scope += second.columns.filter { !$0.isGenerated }.map { ("b.\($0.name)", $0.kind) }
             names = names.filter { name in name == "c0" || !second.columns.contains { $0.name == name } }
         }
         if self.random.once(in: 2) { from += " WHERE " + self.clause(scope) }
