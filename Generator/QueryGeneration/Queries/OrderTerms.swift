@@ -177,8 +177,10 @@ struct OrderTerms {
         else { return nil }
         let isName = expression.count == 1 || expression.count == 3 && sql.isSymbol(first + 1, ".")
         let enclosed = isName ? (table, "") : ("(" + table, ")")
+        // A collation after END overrides all others.
+        if beforeCollation { return enclosed }
         // COLLATE would keep an index from serving both GROUP BY and ORDER BY, so only add it where it matters.
-        return [beforeCollation ? enclosed : (table, ""), (enclosed.0, enclosed.1 + " COLLATE BINARY")].first {
+        return [(table, ""), (enclosed.0, enclosed.1 + " COLLATE BINARY")].first {
             self.collation(of: $0 + sql.text(expression) + $1, select) == collation
         }
     }

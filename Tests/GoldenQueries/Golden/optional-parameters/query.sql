@@ -8,7 +8,7 @@ WHERE id = :id;
 
 -- name: booksOfOptionalAuthor :many
 -- scan: ok
-SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author;
+SELECT id FROM book WHERE CAST(:author AS INTEGER) IS NULL OR author = :author ORDER BY id;
 
 -- name: pagesOrNull :many
 -- A parameter that can be NULL makes this result optional.

@@ -49,6 +49,7 @@ nonisolated extension DqliteQueryable {
         } else {
             query.sql += " (1)"
         }
+        query.sql += " ORDER BY id"
         query.sendsSQLUnchanged = true
         return try await self.values(query, options: callOptions, file: callFile, line: callLine)
     }
@@ -115,6 +116,7 @@ nonisolated extension DqliteBatch {
         } else {
             query.sql += " (1)"
         }
+        query.sql += " ORDER BY id"
         query.sendsSQLUnchanged = true
         return self.add(query, file: callFile, line: callLine)
             .map { try $0.values() }
