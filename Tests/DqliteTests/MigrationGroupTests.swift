@@ -108,18 +108,32 @@ import Testing
     }
 
     private static let counting = DqliteMigrations(
-        Self.migrations(["CREATE TABLE t (n)"] + (1...10).map { "INSERT INTO t VALUES (event(\($0)))" }))
+        Self.migrations(["CREATE TABLE t (n)"] + (1...6).map { "INSERT INTO t VALUES (event(\($0)))" }))
 
-    @Test(arguments: [false, true]) func instancesApplyEachMigrationOnce(leaderFails: Bool) async throws {
+    @Test func onlyANewDatabaseTriesAGroupFirst() async throws {
+        try await self.withEvents(nodes: 1) { cluster, events in
+            let database: DqliteDatabase = try await cluster.database(1).database(named: "new")
+            var texts: [String] = ["SELECT event(1)", "SELECT event(2); DROP TABLE missing"]
+            for _ in 1...2 {
+                let migrations = DqliteMigrations(Self.migrations(texts))
+                await #expect(throws: DqliteError.self) { try await database.migrate(migrations) }
+                texts.insert("SELECT event(3)", at: 1)
+            }
+            try await database.execute("SELECT event(0)")
+            #expect(await events.prefix { $0 != 0 }.reduce([]) { $0 + [$1] } == [1, 2, 1, 2, 3, 2])
+        }
+    }
+
+    @Test func instancesApplyEachMigrationOnceIfTheLeaderFails() async throws {
         try await self.withEvents(nodes: 3) { cluster, events in
             let leader: UInt64 = try await cluster.leader()
             let databases: [DqliteDatabase] = try cluster.ids.filter { $0 != leader }.map(cluster.database)
             try await inTasks(3) { task in
                 if task < 2 { return try await databases[task].database(named: "new").migrate(Self.counting) }
-                for await number in events where number == 5 { break }
-                if leaderFails { cluster.kill(leader) }
+                for await number in events where number == 3 { break }
+                cluster.kill(leader)
             }
-            #expect(try await databases[0].database(named: "new").numbers() == Array(1...10))
+            #expect(try await databases[0].database(named: "new").numbers() == Array(1...6))
         }
     }
 

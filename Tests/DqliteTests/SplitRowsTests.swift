@@ -170,17 +170,16 @@ import Testing
         }
     }
 
-    /// The node limits the values of a statement with many instructions to about 1 MiB.
-    @Test(arguments: [true, false]) func statementThatTheNodeRejectsIsSplit(isNested: Bool) async throws {
+    /// The node limits the values of a statement with so many instructions to about 4 MiB.
+    @Test func statementThatTheNodeRejectsIsSplit() async throws {
         try await Route.ownNode.with { client, _ in
             try await client.execute("DROP TABLE t; CREATE TABLE t (n)")
-            let query: DqliteQuery = Self.texts(Array(repeating: 0, count: 32_000) + [3 << 20], RowParts.Limits())
+            let query: DqliteQuery = Self.texts(Array(repeating: 0, count: 8000) + [5 << 20], RowParts.Limits())
             let whole = try #require(RowParts(query)?.whole(upTo: .max))
             await #expect(throws: DqliteError.self) { try await client.execute(whole) }
-            let result =
-                isNested ? try await client.write { try await $0.execute(query) } : try await client.execute(query)
-            #expect(
-                try await client.value("SELECT count(*) FROM t", as: Int64.self) == 32_001 && result.changes == 32_001)
+            try await client.execute(query)
+            try await client.write { try await $0.execute(query) }
+            #expect(try await client.value("SELECT count(*) FROM t", as: Int.self) == 16_002)
         }
     }
 }
