@@ -31,6 +31,19 @@ import Testing
         #expect(try await test.sent().isEmpty)
     }
 
+    /// The node would compile the statements for each new name, and drop those of the program from its cache.
+    @Test func savepointsReuseOnlyReleasedNames() async throws {
+        let test = try await TestConnection(.protobuf)
+        async let value: Void = test.connection.withTransaction { transaction in
+            try? await transaction.withTransaction { _ in throw ClosureError() }
+            for _ in 0..<2 { try await transaction.withTransaction { try await $0.withTransaction { _ in } } }
+        }
+        let undone = ["SAVEPOINT dqlite_1", "ROLLBACK TO dqlite_1; RELEASE dqlite_1"]
+        let nested = ["SAVEPOINT dqlite_1", "SAVEPOINT dqlite_2", "RELEASE dqlite_2", "RELEASE dqlite_1"]
+        for sql in ["BEGIN IMMEDIATE"] + undone + nested + nested + ["COMMIT"] { try await test.expect(sql, done) }
+        try await value
+    }
+
     /// If the outer transaction continued, it would commit the changes of the nested transaction.
     @Test func transactionEndsIfSavepointCannotBeRolledBack() async throws {
         let test = try await TestConnection(.protobuf)

@@ -150,6 +150,7 @@ extension DqliteTransaction {
                 // If it has to be undone, the only safe way is to roll back the whole transaction.
                 if self.state.scheduler.change({ $0.isAlone(id) }) {
                     _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
+                    self.state.noteRelease(of: savepoint)
                 } else if undoing {
                     throw DqliteError(
                         .transactionEnded,

@@ -17,8 +17,9 @@ final class TransactionState: Sendable {
         var running: [DqliteQuery] = []
         var isInDoubt = false
         var needsLeader = false
-        /// The number of savepoints that nested transactions have created.
+        /// The number of names that the savepoints of nested transactions have got, and those that are free again.
         var savepoints = 0
+        var releasedSavepoints: [String] = []
         /// The time that COMMIT gets in addition to its timeout.
         var commitDelay: Duration = .zero
         var undoneScopes: Set<TransactionQueue.ScopeID> = []
@@ -78,13 +79,17 @@ final class TransactionState: Sendable {
         return options
     }
 
-    /// Returns the name of a new savepoint.
+    /// Returns a name that no open savepoint has. It prefers a used one, whose statements the node has compiled.
     func makeSavepoint() -> String {
         self.state.withLock { state in
+            if let name = state.releasedSavepoints.popLast() { return name }
             state.savepoints += 1
             return "dqlite_\(state.savepoints)"
         }
     }
+
+    /// Records that the node has released a savepoint.
+    func noteRelease(of savepoint: String) { self.state.withLock { $0.releasedSavepoints.append(savepoint) } }
 
     /// Records that the closure of a savepoint has failed.
     func undo(_ scope: TransactionQueue.ScopeID) {
