@@ -1,3 +1,4 @@
+import CDqliteSQLite
 import DqliteProtocol
 import Foundation
 import Synchronization
@@ -102,6 +103,25 @@ import Testing
         #expect(seen.allSatisfy { $0.writer === seen[0].writer })
         // The first reuse replaces the functions for counts, after which the statement is compiled again.
         #expect(seen[2...].allSatisfy { $0.insert != nil && $0.insert === seen[2].insert })
+    }
+
+    @Test func readOnlyTransactionsKeepTheStatementsCompiled() throws {
+        let engine = try TestEngine()
+        let (insert, select) = ("INSERT INTO t VALUES (1)", "SELECT count(*) FROM t")
+        var recompilations: [Int32] = []
+        for round in 0..<6 {
+            let session = try engine.session()
+            if round == 0 { try session.exec("CREATE TABLE t (a)") }
+            try session.exec(insert)
+            for sql in ["BEGIN", "PRAGMA query_only = ON"] { try session.exec(sql) }
+            #expect(try session.query(select).rows == [[.integer(Int64(round + 1))]])
+            #expect(failure { try session.exec(insert) }?.code == FailureCode.readOnly)
+            session.close()
+            let writer = try #require(self.spares(of: session).first)
+            let statement = try #require(Array(select.utf8).withUnsafeBytes { writer.statements.statement(for: $0) })
+            recompilations.append(sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_REPREPARE, 0))
+        }
+        #expect(recompilations[5] == recompilations[2])
     }
 
     @Test func specialSessionsNeitherTakeNorLeaveConnections() throws {

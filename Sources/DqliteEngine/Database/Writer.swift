@@ -61,7 +61,8 @@ final class Writer: @unchecked Sendable {
         // The session may have been stopped.
         connection.progress.stopFlag = StopFlag()
         if exchange(&connection.authorizer.hasAllowedQueryOnly, with: false) {
-            guard (try? connection.execute("PRAGMA query_only = OFF")) != nil else { return false }
+            // Compiling it is enough, and keeps the other statements compiled.
+            guard Statement.ofEngine("PRAGMA query_only = OFF", on: connection) != nil else { return false }
         }
         _ = (connection.takeLimitHit(), connection.takeWait(), connection.takeMemoryLimitHit())
         self.hasOwnState = false

@@ -15,7 +15,7 @@ internal import DqliteProtocol
 /// library with real data.
 ///
 /// The pager relies on how SQLite writes its WAL, which may differ in another version or build. The rules for
-/// foreign keys have such assumptions too.
+/// foreign keys and for `query_only` have such assumptions too.
 enum SelfTest {
     /// - Parameter directory: The directory for the test's files if the system does not support files in memory. Memory
     ///   is better, because a node must start even if its disk is full.
@@ -72,6 +72,17 @@ enum SelfTest {
             throw Self.failure("the files of leader and follower differ")
         }
         if let problem = try Self.wrongAssumptionAboutKeys() { throw Self.failure(problem) }
+        try Self.checkQueryOnly()
+    }
+
+    /// The engine only compiles this PRAGMA, and keeps the statements that it has compiled before.
+    private static func checkQueryOnly() throws(EngineError) {
+        let database = try PlainDatabase.inMemory()
+        let write = try PlainStatement(database, "PRAGMA user_version = 1")
+        _ = try PlainStatement(database, "PRAGMA query_only = ON")
+        guard withExtendedLifetime(write, { sqlite3_step(write.handle) }) == SQLITE_READONLY else {
+            throw Self.failure("PRAGMA query_only does not take effect while it is compiled")
+        }
     }
 
     private static func execute(_ sql: String, on pager: Pager) throws(EngineError) {

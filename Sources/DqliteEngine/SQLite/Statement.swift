@@ -245,6 +245,13 @@ final class Statement {
             let statement = try self.standIn([.writes, .needsOverlay, .defersReindex], on: connection)
             return Compiled(statement: statement, tail: tail)
         }
+        // This setting has now taken effect, and no program depends on it. To run it would only make SQLite compile all
+        // statements of the connection again, for each read-only transaction. SQLite ignores an unknown PRAGMA.
+        if authorizer.findings.pragmaIsSetting, authorizer.findings.pragma?.lowercased() == "query_only",
+            SQLText.begins(text, with: "PRAGMA")
+        {
+            authorizer.findings.replacement = "PRAGMA dqlite_nothing"
+        }
         if let replacement = authorizer.findings.replacement, sqlite3_stmt_isexplain(handle) == 0 {
             sqlite3_finalize(handle)
             handle = try self.compile(replacement, on: connection)
