@@ -105,7 +105,9 @@ def postgres() -> Iterator[str]:
         if user:
             shutil.chown(folder, user)
         start = functools.partial(subprocess.Popen, user=user, cwd=folder, stdout=subprocess.DEVNULL)
-        start([programs / "initdb", "-N", "-D", "data", "-U", "bench", "-A", "scram-sha-256", "--pwfile=password"]).wait()
+        options = ["-N", "-U", "bench", "-A", "scram-sha-256", "--pwfile=password"]
+        if start([programs / "initdb", "-D", "data", *options]).wait() != 0:
+            sys.exit("error: initdb has failed")
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reservation.bind(("127.0.0.1", 0))
         port = str(reservation.getsockname()[1])
