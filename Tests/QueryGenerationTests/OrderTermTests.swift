@@ -90,7 +90,7 @@ import Testing
             self.warnings("\(select) WHERE (:owner IS NULL OR owner = :owner) ORDER BY \(Self.choice) LIMIT 20")
                 == ["with sort = 'due' and only the filter owner, this statement sorts without an index"])
         #expect(
-            self.warnings("\(select) WHERE id IN (:ids) ORDER BY \(Self.choice)")
+            self.warnings("\(select) WHERE name = :name ORDER BY \(Self.choice)")
                 == ["with sort = 'new' or sort = 'due', this statement sorts without an index"])
         let flags = "CASE WHEN :byDue THEN due END, CASE WHEN :byAge THEN created END, id"
         #expect(self.warnings("\(select) ORDER BY \(flags) LIMIT 20") == [])
