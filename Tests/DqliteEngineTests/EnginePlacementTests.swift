@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Foundation
 import Synchronization
 import TestTraits
@@ -44,6 +45,12 @@ import Testing
         let session = try engine.session()
         for _ in 0..<2 { #expect(try !Self.query(session, sql).isOnCaller) }
         for _ in 0..<3 { #expect(try Self.query(session, sql).isOnCaller) }
+    }
+
+    @Test(arguments: ["=", ">=", "<"]) func comparisonWithDecimalIsBrief(operation: String) throws {
+        let sql = "SELECT a FROM t WHERE a = 1 AND b \(operation) ?"
+        let pieces = try #require(AdaptedSQL(sql, parameters: [0: SQLParameter(.decimal)]).pieces)
+        try self.briefReads(sql: pieces.map { if case .sql(let sql) = $0 { sql } else { "'1.5' " } }.joined())
     }
 
     @Test func readLeavesThreadThatMayNotRunSQL() throws {

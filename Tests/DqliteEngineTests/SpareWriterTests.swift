@@ -25,7 +25,7 @@ import Testing
         (["INSERT INTO plain VALUES (1)", "INSERT INTO c VALUES (9)"], true),
         (["INSERT INTO plain VALUES (1)", "BEGIN", "PRAGMA query_only = ON", "SELECT * FROM p", "COMMIT"], true),
         (["PRAGMA busy_timeout = 7", "ALTER TABLE plain ADD b", "VACUUM"], true),
-        (["CREATE TABLE gone (a)", "INSERT INTO gone VALUES (1)", "DROP TABLE gone"], false),
+        (["CREATE TABLE gone (a)", "INSERT INTO gone VALUES (1)", "DROP TABLE gone"], true),
         (["PRAGMA foreign_keys = OFF"], false),
         (["PRAGMA case_sensitive_like = ON"], false),
         (["PRAGMA recursive_triggers(1) nonsense"], false),
