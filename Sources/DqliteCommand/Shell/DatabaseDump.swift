@@ -33,21 +33,23 @@ struct DatabaseDump {
         if self.hasSchema { try self.add("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;") }
         var hasVirtualTable = false
         for object in objects {
-            let (type, name, sql) = (object[0], object[1], object[2])
+            let (name, sql, columns) = (object[0], object[1], object[2])
             let isVirtual = sql.hasPrefix("CREATE VIRTUAL TABLE")
             if self.hasSchema {
                 if isVirtual, !hasVirtualTable { try self.add("PRAGMA writable_schema=ON;") }
                 if isVirtual { hasVirtualTable = true }
                 try self.add(isVirtual ? Self.virtualTable(name, sql) : Self.definition(name, sql))
             }
-            // Other tables contain the data of a virtual one.
-            if type == "table", !isVirtual { try await self.printRows(of: name, in: session) }
+            if !columns.isEmpty { try await self.printRows(of: name, columns: columns, in: session) }
         }
         if hasVirtualTable { try self.add("PRAGMA writable_schema=OFF;") }
         if self.hasSchema { try self.add("COMMIT;") }
         try self.flush()
     }
 
+    /// The name and the SQL of each object, and the list of its columns if it has rows to print. Other tables contain the
+    /// data of a virtual one.
+    ///
     /// Tables come first, so that their rows run no triggers. `sqlite_sequence` exists only after the others.
     private var listing: DqliteQuery {
         let matches = (self.patterns.isEmpty ? ["%"] : self.patterns).map { pattern in
@@ -60,7 +62,10 @@ struct DatabaseDump {
         }
         return DqliteQuery(
             unsafeSQL: """
-                SELECT type, name, sql FROM main.sqlite_schema AS o
+                SELECT name, sql, CASE WHEN type = 'table' AND sql NOT GLOB 'CREATE VIRTUAL TABLE*' THEN (
+                    SELECT group_concat(printf('"%w"', c.name)) FROM pragma_table_xinfo(o.name, 'main') AS c
+                    WHERE hidden = 0) END
+                FROM main.sqlite_schema AS o
                 WHERE sql NOT NULL AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
                 AND (\(matches.joined(separator: " OR "))) ORDER BY type != 'table', name = 'sqlite_sequence', rowid
                 """)
@@ -82,12 +87,13 @@ struct DatabaseDump {
         return start + "IF NOT EXISTS " + sql.dropFirst(start.count) + end
     }
 
-    private mutating func printRows(of table: String, in session: ShellSession) async throws(ScriptFailure) {
-        let columns = try await session.texts("SELECT name FROM pragma_table_xinfo(\(table), 'main') WHERE hidden = 0")
-        let (list, name) = (columns.map { SQLLiteral.name($0[0]) }.joined(separator: ","), SQLLiteral.name(table))
+    private mutating func printRows(of table: String, columns: String, in session: ShellSession)
+        async throws(ScriptFailure)
+    {
+        let name = SQLLiteral.name(table)
         let start = Array("INSERT INTO \(name) VALUES(".utf8)
         // An index could return the rows in another order than that of their row IDs.
-        let query = DqliteQuery(unsafeSQL: "SELECT \(list) FROM main.\(name) NOT INDEXED")
+        let query = DqliteQuery(unsafeSQL: "SELECT \(columns) FROM main.\(name) NOT INDEXED")
         try await session.forEachRow(of: query) { row throws(ScriptFailure) in
             start.withUnsafeBufferPointer { self.output.append(bytes: $0) }
             for cell in row {
