@@ -108,20 +108,25 @@ struct StatementSplitter {
 
     /// Counts the lines of some bytes, and checks them.
     private mutating func pass(_ range: Range<Int>) throws(ScriptFailure) {
-        for byte in self.text[range] {
-            if byte == 10 { self.line += 1 }
-            guard byte == 0 else { continue }
-            throw ScriptFailure(
-                "the input contains a NUL byte; if it is UTF-16, convert it with \"iconv -f UTF-16 -t UTF-8\"",
-                at: "line \(self.line)")
+        let (lines, hasNUL) = self.text.withUnsafeBufferPointer { text in
+            let bytes = Bytes(rebasing: text[range])
+            let end = bytes.offset(of: 0)
+            return (bytes[..<(end ?? bytes.count)].reduce(0) { $0 &+ ($1 == 10 ? 1 : 0) }, end != nil)
         }
+        self.line += lines
+        guard hasNUL else { return }
+        throw ScriptFailure(
+            "the input contains a NUL byte; if it is UTF-16, convert it with \"iconv -f UTF-16 -t UTF-8\"",
+            at: "line \(self.line)")
     }
 
     private mutating func take(upTo end: Int) throws(ScriptFailure) -> ScriptStatement? {
         guard let start = self.start else { return nil }
         self.start = nil
+        if let text = self.text.withUnsafeBufferPointer({ Bytes(rebasing: $0[start.position..<end]).string }) {
+            return ScriptStatement(text, line: start.line)
+        }
         var bytes = Array(self.text[start.position..<end])
-        if let text = String(validating: bytes, as: UTF8.self) { return ScriptStatement(text, line: start.line) }
         // The encoding of comments does not matter, unless they become a part of the schema.
         if !["CREATE", "ALTER"].contains(ScriptStatement.keyword(of: bytes)) {
             let comments = bytes.withUnsafeBytes { SQLTokens($0, includingComments: true).filter(\.isComment) }
