@@ -47,8 +47,8 @@ struct DatabaseDump {
         try self.flush()
     }
 
-    /// The name and the SQL of each object, and the list of its columns if it has rows to print. Other tables contain the
-    /// data of a virtual one.
+    /// The name and the SQL of each object, and the list of its columns if it has rows to print. Other tables contain
+    /// the data of a virtual one.
     ///
     /// Tables come first, so that their rows run no triggers. `sqlite_sequence` exists only after the others.
     private var listing: DqliteQuery {
