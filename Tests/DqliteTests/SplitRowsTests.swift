@@ -49,7 +49,8 @@ import Testing
         return text
     }
 
-    @Test(arguments: Route.writing) func partsHaveTheResultOfOneStatement(route: Route) async throws {
+    @Test(arguments: [Route.ownNode, .dqliteEncoding])
+    func partsHaveTheResultOfOneStatement(route: Route) async throws {
         try await route.with { client, _ in
             try await client.execute(Self.schema)
             let calls: [(DqliteQuery) async throws -> String] = [
@@ -66,7 +67,7 @@ import Testing
             // A missing parent, a missing owner, and a conflict after a missing parent.
             let extras: [[Row]] = [[], [(6, 9, 1)], [(6, 1, 9)], [(6, 9, 1), (7, 1, 1), (1, 1, 1)]]
             for (index, call) in calls.enumerated() {
-                for rows in extras.map({ Self.forward + $0 }) where index != 2 || rows.last?.owner != 9 {
+                for rows in extras.map({ Self.forward + $0 }) {
                     let tail: String = index == 1 ? " RETURNING id" : ""
                     let whole: DqliteQuery = Self.insert(rows, RowParts.Limits(), tail: tail)
                     let expected: String = try await Self.outcome(on: client) { try await call(whole) }
@@ -77,17 +78,20 @@ import Testing
         }
     }
 
-    @Test(arguments: [true, false]) func keysOfTheCallerStayAsTheyWere(succeeds: Bool) async throws {
+    @Test func keysOfTheCallerStayAsTheyWere() async throws {
         try await Route.ownNode.with { client, _ in
             try await client.execute(Self.schema)
-            try await client.write { transaction in
-                let result = try? await transaction.execute(Self.insert(Self.forward + (succeeds ? [] : [(6, 9, 1)])))
-                #expect((result != nil) == succeeds)
-                for query: DqliteQuery in ["DELETE FROM owner WHERE id = 2", "INSERT INTO node VALUES (7, 9, 1)"] {
-                    await #expect(throws: DqliteError.self) { try await transaction.execute(query) }
+            for succeeds in [false, true] {
+                try await client.write { transaction in
+                    let result = try? await transaction.execute(
+                        Self.insert(Self.forward + (succeeds ? [] : [(6, 9, 1)])))
+                    #expect((result != nil) == succeeds)
+                    for query: DqliteQuery in ["DELETE FROM owner WHERE id = 2", "INSERT INTO node VALUES (7, 9, 1)"] {
+                        await #expect(throws: DqliteError.self) { try await transaction.execute(query) }
+                    }
                 }
+                #expect(try await client.value("SELECT count(*) FROM node", as: Int.self) == (succeeds ? 5 : 0))
             }
-            #expect(try await client.value("SELECT count(*) FROM node", as: Int.self) == (succeeds ? 5 : 0))
 
             // The end of the deferral must not make SQLite forget a violation.
             let error = await #expect(throws: DqliteError.self) {
