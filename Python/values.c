@@ -48,7 +48,7 @@ PyObject *make_names(char *const *texts, int count) {
     return names;
 }
 
-static void append(struct cells *cells, const void *bytes, size_t size) {
+static inline void append(struct cells *cells, const void *bytes, size_t size) {
     if (cells->size + size > cells->capacity) {
         size_t capacity = 2 * cells->capacity + size + 512;
         char *larger = realloc(cells->bytes, capacity);

@@ -60,7 +60,7 @@ class Cursor:
     lastrowid: int | None = None
     rowcount: int = -1
 
-    _is_closed = _is_in_executemany = False
+    _is_in_executemany = False
     # The rows that have arrived, with the next one last.
     _rows: list[tuple[Any, ...]]
     # A query whose rows do not fit into one fetch. Dropping it cancels it. That runs no Python code, because Python
@@ -78,6 +78,8 @@ class Cursor:
         self.connection = connection
         self.row_factory = connection.row_factory
         self._rows = []
+        # Each row reads this, which is slower for an attribute of the class.
+        self._is_closed = False
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Self:
         """Runs one statement, with a sequence of values for `?`, or a mapping for names such as `:id`."""
@@ -370,12 +372,12 @@ class Row:
     def __getitem__(self, key: int | slice | str) -> Any:
         if not isinstance(key, str):
             return self._values[key]
-        indexes = self._columns.indexes
-        if key in indexes:
-            return self._values[indexes[key]]
-        if (index := indexes.get(key.lower())) is None:
-            raise IndexError(f"the row has no column {key}")
-        return self._values[index]
+        try:
+            return self._values[self._columns.indexes[key]]
+        except KeyError:
+            if (index := self._columns.indexes.get(key.lower())) is None:
+                raise IndexError(f"the row has no column {key}") from None
+            return self._values[index]
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self._values)

@@ -26,10 +26,13 @@ static Dqlite__Value *value_of(const dqlite_client_stmt *stmt, int column) {
     return stmt->part->rows->values[stmt->position + (size_t)column];
 }
 
-int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column) {
+static int type_of(const Dqlite__Value *value) {
     // The protocol also numbers the types as SQLite does.
-    const Dqlite__Value *value = value_of(stmt, column);
     return !value || value->kind_case == DQLITE__VALUE__KIND__NOT_SET ? DQLITE_CLIENT_NULL : (int)value->kind_case;
+}
+
+int dqlite_client_column_type(const dqlite_client_stmt *stmt, int column) {
+    return type_of(value_of(stmt, column));
 }
 
 // Returns the text of a number, or NULL without memory. The value keeps it as an unknown field, which is freed with
@@ -59,7 +62,7 @@ static const char *text_of_number(Dqlite__Value *value) {
 
 int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column) {
     const Dqlite__Value *value = value_of(stmt, column);
-    switch (dqlite_client_column_type(stmt, column)) {
+    switch (type_of(value)) {
     case DQLITE_CLIENT_INTEGER:
         return value->integer;
     case DQLITE_CLIENT_FLOAT:
@@ -74,7 +77,7 @@ int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column) {
 
 double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column) {
     const Dqlite__Value *value = value_of(stmt, column);
-    switch (dqlite_client_column_type(stmt, column)) {
+    switch (type_of(value)) {
     case DQLITE_CLIENT_INTEGER:
         return (double)value->integer;
     case DQLITE_CLIENT_FLOAT:
@@ -86,16 +89,16 @@ double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column) {
     }
 }
 
-static const ProtobufCBinaryData *bytes_of(const dqlite_client_stmt *stmt, int column) {
-    int type = dqlite_client_column_type(stmt, column);
-    if (type == DQLITE_CLIENT_TEXT) return &value_of(stmt, column)->text;
-    return type == DQLITE_CLIENT_BLOB ? &value_of(stmt, column)->blob : NULL;
+static const ProtobufCBinaryData *bytes_of(const Dqlite__Value *value) {
+    if (type_of(value) == DQLITE_CLIENT_TEXT) return &value->text;
+    return type_of(value) == DQLITE_CLIENT_BLOB ? &value->blob : NULL;
 }
 
 const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column) {
-    if (dqlite_client_column_type(stmt, column) == DQLITE_CLIENT_NULL) return NULL;
-    const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
-    return bytes ? string_of(bytes) : text_of_number(value_of(stmt, column));
+    Dqlite__Value *value = value_of(stmt, column);
+    if (type_of(value) == DQLITE_CLIENT_NULL) return NULL;
+    const ProtobufCBinaryData *bytes = bytes_of(value);
+    return bytes ? string_of(bytes) : text_of_number(value);
 }
 
 const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column) {
@@ -103,7 +106,7 @@ const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column
 }
 
 int64_t dqlite_client_column_size(const dqlite_client_stmt *stmt, int column) {
-    const ProtobufCBinaryData *bytes = bytes_of(stmt, column);
+    const ProtobufCBinaryData *bytes = bytes_of(value_of(stmt, column));
     if (bytes) return (int64_t)bytes->len;
     const char *text = dqlite_client_column_text(stmt, column);
     return text ? (int64_t)strlen(text) : 0;
