@@ -17,6 +17,8 @@ _MINIMUM_ROWS = 10
 _MAXIMUM_ROWS = 2000
 _MAXIMUM_BYTES = 1 << 20
 _LARGEST_ROWID = 2**63 - 1
+# In a joined statement, these would not see the earlier rows.
+_SEES_EARLIER_ROWS = re.compile(r"\bSELECT\b|\b(last_insert_rowid|changes|total_changes)\s*\(", re.IGNORECASE)
 # Whether each new row of table ?1 gets the next rowid in column ?2, and nothing else happens. A key without an index is
 # the rowid. Triggers, views, and virtual tables have no root page. After the largest rowid, SQLite chooses random ones.
 _COUNTS_UP = """SELECT CASE WHEN
@@ -72,8 +74,7 @@ class _Insert:
             return None
         values = f"({many.single_values_expr})"
         head, found, tail = sql.partition(f" VALUES {values} RETURNING ")
-        # In a joined statement, a subquery would not see the earlier rows.
-        if not found or not head.startswith("INSERT INTO ") or re.search(r"\bSELECT\b", sql, re.IGNORECASE):
+        if not found or not head.startswith("INSERT INTO ") or _SEES_EARLIER_ROWS.search(values + tail):
             return None
         if compiled.schema_translate_map or context.dialect.paramstyle != "qmark":
             return None

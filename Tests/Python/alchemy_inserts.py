@@ -128,6 +128,8 @@ class Inserts(unittest.TestCase):
             (PLAIN, plain.prefix_with("OR IGNORE"), rows), (PLAIN, plain.prefix_with("OR REPLACE"), rows),
             (loose, plain, [{"id": 100 - number if number % 2 else None, "name": "a"} for number in range(30)]),
             (loose, plain.values(name=select(func.count(table.c.id)).scalar_subquery()), [{}] * 30),
+            (loose, plain.values(name=func.last_insert_rowid()), [{}] * 30),
+            (loose, plain.values(name=func.total_changes()), [{}] * 30),
             (loose, plain.returning(table.c.name + "?"), rows),
             (loose, insert(table).returning(table.c.name, sort_by_parameter_order=True), rows),
         ]:
