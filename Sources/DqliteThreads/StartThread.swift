@@ -39,3 +39,12 @@ package func startThread(stackSize: Int = 8 << 20, _ body: @escaping @Sendable (
     if code != 0 { context.release() }
     return code == 0
 }
+
+/// Returns the size of the stack of a thread that asks for none, such as an event loop, in bytes.
+package func defaultStackSize() -> Int {
+    var (attributes, size) = (pthread_attr_t(), 0)
+    pthread_attr_init(&attributes)
+    defer { pthread_attr_destroy(&attributes) }
+    pthread_attr_getstacksize(&attributes, &size)
+    return size
+}

@@ -36,15 +36,33 @@ import Testing
             "SELECT a FROM t ORDER BY b DESC LIMIT 2", "SELECT upper(b), max(a) FROM t GROUP BY b",
             "SELECT DISTINCT t.b FROM t JOIN t AS u ON u.b = t.b WHERE t.a IN (1, 2)",
             "WITH c AS (SELECT a FROM t) SELECT * FROM c WHERE a = (SELECT min(a) FROM t)",
-            "SELECT nullif(b, ''), CURRENT_TIMESTAMP, json_object('b', b) ->> 'b' FROM t WHERE a = 1",
-            "SELECT json_group_array(json_object('a', a)) FROM t WHERE a > 0",
-            "SELECT * FROM t WHERE a IN (SELECT +value FROM json_each('[1, 2]'))",
+            "SELECT nullif(b, ''), CURRENT_TIMESTAMP FROM t WHERE a = 1",
         ])
     func briefReads(sql: String) throws {
         let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'x')")
         let session = try engine.session()
         for _ in 0..<2 { #expect(try !Self.query(session, sql).isOnCaller) }
         for _ in 0..<3 { #expect(try Self.query(session, sql).isOnCaller) }
+    }
+
+    /// Run this after `ulimit -s 512` too.
+    @Test(arguments: [
+        "SELECT json_object('b', b) ->> 'b' FROM t WHERE a = 1",
+        "SELECT json_group_array(json_object('a', a)) FROM t WHERE a > 0",
+        "SELECT * FROM t WHERE a IN (SELECT +value FROM json_each('[1, 2]'))",
+    ])
+    func jsonNeedsALargeStack(sql: String) throws {
+        let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, 'x')")
+        let session = try engine.session()
+        for _ in 0..<2 { _ = try Self.query(session, sql) }
+        #expect(try Self.query(session, sql).isOnCaller == Bytecode.hasStackForJSON)
+    }
+
+    @Test(arguments: ["", "x"]) func largeConstantLeavesCallersThread(prefix: String) throws {
+        let engine = try Self.engine("CREATE TABLE t (a)")
+        let session = try engine.session()
+        let sql = "SELECT typeof(\(prefix)'\(String(repeating: "31", count: Connection.maximumBriefValueSize + 1))')"
+        for _ in 0..<4 { #expect(try !Self.query(session, sql).isOnCaller) }
     }
 
     @Test(arguments: ["=", ">=", "<"]) func comparisonWithDecimalIsBrief(operation: String) throws {
@@ -84,7 +102,8 @@ import Testing
     }
 
     /// The first list is too much work, and the second one is too large a value.
-    @Test(arguments: [8000, 20_000]) func longListLeavesCallersThread(count: Int) throws {
+    @Test(.enabled(if: Bytecode.hasStackForJSON), arguments: [8000, 20_000])
+    func longListLeavesCallersThread(count: Int) throws {
         let engine = try Self.engine("CREATE TABLE t (a INTEGER PRIMARY KEY); INSERT INTO t VALUES (1), (\(count))")
         let session = try engine.session()
         let sql = "SELECT a FROM t WHERE a IN (SELECT +value FROM json_each(?))"
@@ -96,7 +115,7 @@ import Testing
     }
 
     /// No page is read here, so only the number of instructions can stop the statement.
-    @Test func joinOfShortListsLeavesCallersThread() throws {
+    @Test(.enabled(if: Bytecode.hasStackForJSON)) func joinOfShortListsLeavesCallersThread() throws {
         let engine = try Self.engine("CREATE TABLE t (a)")
         let session = try engine.session()
         let sql = "SELECT sum(1) FROM json_each(?1), json_each(?1), json_each(?1)"

@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import DqliteThreads
 
 /// Examines the program into which SQLite has compiled a statement.
 ///
@@ -56,6 +57,11 @@ enum Bytecode {
             {
                 return false
             }
+            // SQLite does not apply the limit for values to constants.
+            if opcode == "Blob" || opcode == "String8" {
+                let size = opcode == "Blob" ? sqlite3_column_int(handle, 2) : sqlite3_column_bytes(handle, 5)
+                return size <= Connection.maximumBriefValueSize && opcodes.contains(opcode)
+            }
             if opcode == "VOpen" { tables.insert(sqlite3_column_text(handle, 5).map { String(cString: $0) } ?? "") }
             if opcodes.contains(opcode) { return true }
             guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
@@ -65,7 +71,7 @@ enum Bytecode {
         }
         guard isBrief == true, !tables.isEmpty else { return isBrief }
         // Each instruction of this table takes at most one pass over its arguments.
-        return tables.isSubset(of: self.operands(ofBuiltIn: "json_each", on: connection))
+        return self.hasStackForJSON && tables.isSubset(of: self.operands(ofBuiltIn: "json_each", on: connection))
     }
 
     /// Returns `true` if the program opens a virtual table that reads more than its arguments, and `nil` if the program
@@ -196,17 +202,25 @@ enum Bytecode {
         "AggFinal", "AggInverse", "AggStep", "AggStep1", "AggValue", "Function", "PureFunc",
     ]
 
-    /// Functions that take time in proportion to the size of their arguments and their result. Those that change
-    /// JSON are missing, because they recurse for each step of a path, and the caller's thread has a small stack.
-    private static let functionsOfReads: Set<String> = [
-        "->", "->>", "abs", "avg", "ceil", "ceiling", "char", "concat", "concat_ws", "count", "current_date",
-        "current_time", "current_timestamp", "date", "datetime", "exp", "floor", "group_concat", "hex", "instr", "json",
-        "json_array", "json_array_length", "json_extract", "json_group_array", "json_group_object", "json_object",
-        "json_quote", "json_type", "json_valid", "julianday", "length", "ln", "log", "log10", "log2", "lower", "ltrim",
-        "max", "min", "mod", "nullif", "octet_length", "pow", "power", "quote", "random", "replace", "round",
-        "row_number", "rtrim", "sign", "sqrt", "strftime", "string_agg", "substr", "substring", "sum", "time",
-        "timediff", "total", "trim", "trunc", "typeof", "unicode", "unixepoch", "upper",
+    /// Functions that take time in proportion to the size of their arguments and their result.
+    private static let functionsOfReads = Set([
+        "abs", "avg", "ceil", "ceiling", "char", "concat", "concat_ws", "count", "current_date", "current_time",
+        "current_timestamp", "date", "datetime", "exp", "floor", "group_concat", "hex", "instr", "julianday", "length",
+        "ln", "log", "log10", "log2", "lower", "ltrim", "max", "min", "mod", "nullif", "octet_length", "pow", "power",
+        "quote", "random", "replace", "round", "row_number", "rtrim", "sign", "sqrt", "strftime", "string_agg",
+        "substr", "substring", "sum", "time", "timediff", "total", "trim", "trunc", "typeof", "unicode", "unixepoch",
+        "upper",
+    ]).union(Bytecode.hasStackForJSON ? Bytecode.functionsOfJSON : [])
+
+    /// The same for JSON. Functions that change it are missing, because they need even more stack for a long path.
+    private static let functionsOfJSON = [
+        "->", "->>", "json", "json_array", "json_array_length", "json_extract", "json_group_array", "json_group_object",
+        "json_object", "json_quote", "json_type", "json_valid",
     ]
+
+    /// Whether an event loop can read JSON. Some versions of SQLite do not limit the depth of JSONB, so that the
+    /// largest value of a brief statement takes 6 MiB of stack.
+    static let hasStackForJSON = defaultStackSize() >= 8 << 20
 
     /// Instructions that insert a row with constants and parameters, and check its constraints. None of them reads or
     /// deletes a stored value, whose size is not known in advance.
