@@ -30,6 +30,19 @@ import Testing
         #expect(query.sql == "DELETE FROM t -- all\nWHERE a = 5-?-?" && query.bindings.problem == nil)
     }
 
+    /// A program's own `DqliteQueryable` can add a comment to a generated query in this way.
+    @Test func largeRowsOfAnInsertAreAFragment() {
+        let texts = ["a", "b"].map { String(repeating: $0, count: 200_000) }
+        var insert = DqliteQuery(unsafeSQL: "INSERT INTO t ")
+        insert.append(manyRows: texts, "(?)", ifEmpty: "") { $0.append($1) }
+        insert.finishRows()
+        let query: DqliteQuery = "/* tag */ \(insert)"
+        #expect(query.sql == "/* tag */ INSERT INTO t VALUES (?), (?)" && query.bindings.problem == nil)
+        #expect(query.bindings.values == texts.map { .text($0) })
+        insert.append("/* tag */")
+        #expect(insert.sql == "INSERT INTO t VALUES (?), (?) /* tag */" && insert.bindings == query.bindings)
+    }
+
     @Test func invalidCompositionsAreRejected() {
         let value: DqliteQuery = "\(1)"
         let list: DqliteQuery = "\(list: [1, 2])"

@@ -10,6 +10,7 @@ extension DqliteQuery {
     /// ```
     /// The fragment may change what the statement does, so this discards an ``isReadOnly`` of `true`.
     public mutating func append(_ fragment: DqliteQuery) {
+        self = self.withBoundRows
         var result = StringInterpolation(literalCapacity: self.sql.utf8.count, interpolationCount: 1)
         result.appendLiteral(self.sql)
         result.bindings = self.bindings
@@ -50,6 +51,7 @@ extension DqliteQuery.StringInterpolation {
     /// `false` for a fragment.
     @_disfavoredOverload  // An interpolated string literal must remain a parameter.
     public mutating func appendInterpolation(_ fragment: DqliteQuery) {
+        let fragment = fragment.withBoundRows
         if self.scanner.isInText { self.bindings.note("a fragment is inside quotes or a comment; remove the quotes") }
         self.bindings.append(contentsOf: fragment.bindings, from: "a fragment")
         let parameters = SQLText.parameters(in: fragment.sql)

@@ -28,8 +28,8 @@ extension DqliteQuery {
 
     /// Completes an INSERT with ``append(manyRows:_:ifEmpty:bind:)``.
     ///
-    /// If the rows are large, the query keeps them instead of their SQL and their values, and cannot be a fragment. A
-    /// client then splits them if necessary, stores all or none, and returns the rows and the count of all parts.
+    /// If the rows are large, the query keeps them instead of their SQL and their values. A client then splits them if
+    /// necessary, stores all or none, and returns the rows and the count of all parts. A fragment is never split.
     ///
     /// - Parameter deferringKeys: Whether a row can refer to a later one, and the statement has no action RESTRICT.
     public mutating func finishRows(deferringKeys: Bool = false) {
@@ -54,6 +54,9 @@ extension DqliteQuery {
             "the statement has \(self.bindings.count) values, but the limit is \(RowParts.maximumParameters); "
                 + "splitting its rows could change the result, because \(reason)")
     }
+
+    /// The query with all its rows in its SQL and its bindings, if one statement can have that many.
+    var withBoundRows: DqliteQuery { RowParts(self)?.whole(upTo: .max) ?? self }
 
     /// The number of bytes in the SQL and in the text and blob values.
     var size: Int { self.sql.utf8.count + self.bindings.size(from: 0) }
