@@ -1,3 +1,4 @@
+import DqliteRaft
 import TestSupport
 import TestTraits
 import Testing
