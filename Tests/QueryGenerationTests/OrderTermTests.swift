@@ -68,7 +68,9 @@ import Testing
     @Test(arguments: [
         "SELECT id FROM task ORDER BY CASE WHEN :f THEN due ELSE created END",
         "SELECT id FROM task ORDER BY CASE WHEN :f THEN due WHEN :g THEN created END",
-        "SELECT id FROM task ORDER BY CASE WHEN :f AND :g THEN due END",
+        "SELECT id FROM task ORDER BY CASE WHEN :f AND :g OR :h THEN due END",
+        "SELECT id FROM task ORDER BY CASE WHEN :f AND owner THEN due END",
+        "SELECT id FROM task ORDER BY CASE WHEN NOT (:f AND :g) THEN due END",
         "SELECT id FROM task ORDER BY CASE WHEN :f THEN due END IS CASE WHEN :g THEN id END",
         "-- param: f String\nSELECT id FROM task ORDER BY CASE WHEN :f THEN due END",
         "-- param: f Int\nSELECT id FROM task ORDER BY CASE WHEN CAST(:f AS TEXT) = '1' THEN due END",
@@ -92,6 +94,13 @@ import Testing
         #expect(
             self.warnings("\(select) WHERE name = :name ORDER BY \(Self.choice)")
                 == ["with sort = 'new' or sort = 'due', this statement sorts without an index"])
+        let directions = ["due", "note"].map {
+            "CASE WHEN :sort = '\($0)' AND :up THEN \($0) END, CASE WHEN :sort = '\($0)' AND NOT :up THEN due END DESC"
+        }
+        #expect(
+            self.warnings("\(select) ORDER BY \(directions.joined(separator: ", ")) LIMIT 20") == [
+                "with sort = 'note' and up = true, this statement reads all rows of task, and sorts without an index"
+            ])
         let flags = "CASE WHEN :byDue THEN due END, CASE WHEN :byAge THEN created END, id"
         #expect(self.warnings("\(select) ORDER BY \(flags) LIMIT 20") == [])
     }

@@ -68,7 +68,8 @@ struct OptionalFilterTests {
                     let unchanged: DqliteQuery = """
                         SELECT id FROM post WHERE (NOT \(even) OR id % 2 = 0) AND (\(author) OR author = 0)
                             AND (\(mode) <> '\u{e9}' OR id > 6) AND id <= 12
-                        ORDER BY CASE WHEN \(mode) = '\u{e9}' THEN id END DESC, id
+                        ORDER BY CASE WHEN \(mode) = '\u{e9}' THEN id END DESC,
+                            CASE WHEN \(mode) <> '\u{e9}' AND NOT \(even) THEN id % 3 END, id
                         """
                     let ids = try await database.postsByConditions(even: even, author: author, mode: mode).collect()
                     #expect(try await database.values(unchanged, as: Int.self).collect() == ids)

@@ -4,11 +4,12 @@ extension FunctionCode {
         let (parts, separator) = (self.function.parts, self.free("separator"))
         var declaration = "var "
         for (index, part) in parts.enumerated() {
+            let conditions = part.switches.map { self.code(for: $0, holds: part.kind != .filter, in: part, query) }
+            let test = "if \(conditions.joined(separator: ", "))"
             switch part.kind {
             case .text: self.write(part.pieces, isFirst: index == 0, query, &file)
             case .filter:
-                let conditions = part.switches.map { self.code(for: $0, holds: false, in: part, query) }
-                file.line("if \(conditions.joined(separator: ", ")) {")
+                file.line("\(test) {")
                 file.indented { self.write(part.pieces, isFirst: false, query, &$0) }
                 file.block("} else") { $0.line("\(query).sql += \(SwiftFile.quoted(OptionalFilters.omitted))") }
             case .order(let beginsClause):
@@ -24,11 +25,7 @@ extension FunctionCode {
                     guard beginsClause || !isLast else { return }
                     file.line("\(separator) = \(SwiftFile.quoted(OptionalFilters.separators.next))")
                 }
-                guard let condition = part.switches.first else {
-                    writeTerm(&file)
-                    continue
-                }
-                file.block("if \(self.code(for: condition, holds: true, in: part, query))") { writeTerm(&$0) }
+                if conditions.isEmpty { writeTerm(&file) } else { file.block(test) { writeTerm(&$0) } }
             }
         }
     }

@@ -58,9 +58,9 @@ struct FilterTerms {
         let inner = self.sql.withoutParentheses(range)
         guard !inner.isEmpty else { return }
         let count: Int = self.terms.count
-        var operands: [Range<Int>] = self.split(inner, at: "OR")
+        var operands: [Range<Int>] = self.sql.split(inner, at: "OR")
         if operands.count == 1 {
-            operands = self.split(inner, at: "AND")
+            operands = self.sql.split(inner, at: "AND")
             for operand in operands where operands.count > 1 { self.search(operand, clause: clause) }
         } else {
             var conditions = operands.map { ArgumentCondition.parse($0, in: self.sent, self.parameters) }
@@ -74,26 +74,5 @@ struct FilterTerms {
             self.terms.append(Term(range: range, switches: switches, test: test, clause: clause))
         }
         if self.terms.count > count { self.operands += [range] + operands }
-    }
-
-    /// Splits an expression at an operator, but not inside parentheses or CASE, nor between BETWEEN and its AND.
-    private func split(_ range: Range<Int>, at word: StaticString) -> [Range<Int>] {
-        var operands: [Range<Int>] = []
-        var (start, cases, betweens): (Int, Int, Int) = (range.lowerBound, 0, 0)
-        for token in range where self.sql.depths[token] == self.sql.depths[range.lowerBound] {
-            if self.sql.isWord(token, "CASE") {
-                cases += 1
-            } else if cases > 0 {
-                if self.sql.isWord(token, "END") { cases -= 1 }
-            } else if self.sql.isWord(token, "BETWEEN") {
-                betweens += 1
-            } else if betweens > 0 {
-                if self.sql.isWord(token, "AND") { betweens -= 1 }
-            } else if self.sql.isWord(token, word) {
-                operands.append(start..<token)
-                start = token + 1
-            }
-        }
-        return operands + [start..<range.upperBound]
     }
 }

@@ -10,8 +10,8 @@ struct OptionalFilters {
             case text
             /// It is sent unless one of its switches holds.
             case filter
-            /// It is sent if it has no switch, or if that holds. The first one that is sent follows ORDER BY, and the
-            /// others follow a comma.
+            /// It is sent if all its switches hold. The first one that is sent follows ORDER BY, and the others follow
+            /// a comma.
             case order(beginsClause: Bool)
         }
 
@@ -200,7 +200,7 @@ struct OptionalFilters {
             .map { term in
                 Cut(
                     kind: .order(beginsClause: self.sql.isWord(term.range.lowerBound, "ORDER")),
-                    switches: term.condition.map { [$0] } ?? [], range: term.range, kept: term.kept, ends: term.ends)
+                    switches: term.conditions, range: term.range, kept: term.kept, ends: term.ends)
             }
         return self.confirmedParts((filters + orders).sorted { $0.range.lowerBound < $1.range.lowerBound })
             ?? self.confirmedParts(filters)

@@ -8,8 +8,8 @@ struct OrderTerms {
     struct Term {
         /// The tokens that the term replaces, which begin with the ORDER BY or the comma before it.
         var range: Range<Int>
-        /// This is `nil` for a term that is always sent.
-        var condition: ArgumentCondition?
+        /// The term is sent if all of them hold.
+        var conditions: [ArgumentCondition] = []
         /// The tokens to send.
         var kept: Range<Int>
         /// The SQL before and after them.
@@ -83,12 +83,12 @@ struct OrderTerms {
             let range = item.lowerBound - (terms.isEmpty ? 2 : 1)..<item.upperBound
             var term = Term(range: range, kept: item)
             var key = item.lowerBound..<self.endOfExpression(in: item)
-            if let (condition, expression) = self.choice(key), self.canOmit(expression, of: select),
+            if let (conditions, expression) = self.choice(key), self.canOmit(expression, of: select),
                 let collation = self.collation(of: self.sql.text(key), select),
                 self.program(sortedBy: self.text(key, enclosing: expression), select)
                     == self.program(sortedBy: self.sql.text(key), select)
             {
-                term.condition = condition
+                term.conditions = conditions
                 let suffix = self.sql.file.text(self.sql.tokens[key.upperBound - 1].range.upperBound..<self.end(item))
                 let hasCollation = self.sql.isWord(key.upperBound, "COLLATE")
                 if let (open, close) = self.ends(of: expression, collation, beforeCollation: hasCollation, select) {
@@ -101,7 +101,7 @@ struct OrderTerms {
             if select.isDistinct, !self.isSelected(key, by: select) { return [] }
             terms.append(term)
         }
-        return terms.contains { $0.condition != nil } ? terms : []
+        return terms.contains { !$0.conditions.isEmpty } ? terms : []
     }
 
     // MARK: Tokens
@@ -122,15 +122,22 @@ struct OrderTerms {
         return end
     }
 
-    /// Returns the condition and the tokens between THEN and the last END, which may be more than one expression.
-    private func choice(_ key: Range<Int>) -> (ArgumentCondition, Range<Int>)? {
+    /// Returns the conditions and the tokens between THEN and the last END, which may be more than one expression.
+    private func choice(_ key: Range<Int>) -> ([ArgumentCondition], Range<Int>)? {
         let (sql, key) = (self.sql, self.sql.withoutParentheses(key))
         guard sql.isWord(key.lowerBound, "CASE"), sql.isWord(key.lowerBound + 1, "WHEN"),
             sql.isWord(key.upperBound - 1, "END"), let then = key.first(where: { sql.isWord($0, "THEN") }),
-            let condition = ArgumentCondition.parse(key.lowerBound + 2..<then, in: self.sent, self.parameters),
-            self.parameters[condition.parameter].kind == .value
+            let conditions = self.conditions(key.lowerBound + 2..<then)
         else { return nil }
-        return (condition, sql.withoutParentheses(then + 1..<key.upperBound - 1))
+        return (conditions, sql.withoutParentheses(then + 1..<key.upperBound - 1))
+    }
+
+    /// Returns the operands of AND, or `nil` unless each is a condition on an argument.
+    private func conditions(_ tokens: Range<Int>) -> [ArgumentCondition]? {
+        let operands = self.sql.split(self.sql.withoutParentheses(tokens), at: "AND")
+        let conditions = operands.compactMap { ArgumentCondition.parse($0, in: self.sent, self.parameters) }
+            .filter { self.parameters[$0.parameter].kind == .value }
+        return conditions.count == operands.count ? conditions : nil
     }
 
     private func isSelected(_ expression: Range<Int>, by select: Select) -> Bool {

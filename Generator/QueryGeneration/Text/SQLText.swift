@@ -129,6 +129,27 @@ struct SQLText {
         list.split { self.depths[$0] == self.depths[list.lowerBound] && self.isSymbol($0, ",") }
     }
 
+    /// Splits an expression at an operator, but not inside parentheses or CASE, nor between BETWEEN and its AND.
+    func split(_ range: Range<Int>, at word: StaticString) -> [Range<Int>] {
+        var operands: [Range<Int>] = []
+        var (start, cases, betweens): (Int, Int, Int) = (range.lowerBound, 0, 0)
+        for token in range where self.depths[token] == self.depths[range.lowerBound] {
+            if self.isWord(token, "CASE") {
+                cases += 1
+            } else if cases > 0 {
+                if self.isWord(token, "END") { cases -= 1 }
+            } else if self.isWord(token, "BETWEEN") {
+                betweens += 1
+            } else if betweens > 0 {
+                if self.isWord(token, "AND") { betweens -= 1 }
+            } else if self.isWord(token, word) {
+                operands.append(start..<token)
+                start = token + 1
+            }
+        }
+        return operands + [start..<range.upperBound]
+    }
+
     /// Returns some tokens without the pairs of parentheses around all of them, except those of a subquery.
     func withoutParentheses(_ tokens: Range<Int>) -> Range<Int> {
         let first = tokens.lowerBound

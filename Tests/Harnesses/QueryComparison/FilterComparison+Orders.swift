@@ -61,13 +61,15 @@ extension FilterComparison {
                 value, "CASE WHEN \(key) THEN \(other) END", "(SELECT max(c0) COLLATE NOCASE FROM t0)",
             ])
         }
-        let choice = "CASE WHEN \(self.condition()) THEN \(expression)"
+        let conditions = (0..<self.pick([1, 1, 1, 2])).map { _ in self.condition() }.joined(separator: " AND ")
+        let choice = "CASE WHEN \(conditions) THEN \(expression)"
         guard self.random.once(in: 8) else { return self.pick(["\(choice) END", "\(choice) END", "(\(choice) END)"]) }
         // The order would change if these were taken for choices.
         return self.pick([
             "\(choice) ELSE \(other) END", "\(choice) WHEN \(self.condition()) THEN \(other) END",
             "\(choice) END IS CASE WHEN \(self.condition()) THEN \(other) END", "\(choice) END IS NULL",
-            "CASE WHEN \(self.condition()) OR \(other) THEN \(expression) END",
+            "CASE WHEN \(conditions) \(self.pick(["AND", "OR"])) \(other) THEN \(expression) END",
+            "CASE WHEN NOT (\(conditions) AND \(self.condition())) THEN \(expression) END",
         ])
     }
 

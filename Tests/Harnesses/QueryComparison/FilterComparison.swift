@@ -172,13 +172,13 @@ struct FilterComparison {
     private func call(_ function: QueryFunction, _ arguments: [String: [String]]) -> (String, [String]) {
         func argument(_ index: Int) -> [String]? { arguments[":" + function.parameters[index].name] }
         let pieces: [QueryFunction.Piece] = OptionalFilters.pieces(of: function.parts) { part in
-            let holds: Bool = function.parts[part].switches.contains { condition in
+            let holds: [Bool] = function.parts[part].switches.map { condition in
                 guard let literals = argument(condition.parameter) else { return condition.holds(for: .null) }
                 guard function.parameters[condition.parameter].kind == .value else { return false }
                 let text = Array(literals[0].utf8.dropFirst().dropLast())
                 return condition.holds(for: literals[0].hasPrefix("'") ? .text(text) : .flag(literals[0] != "0"))
             }
-            return holds != (function.parts[part].kind == .filter)
+            return !holds.contains(function.parts[part].kind == .filter)
         }
         var (text, values): (String, [String]) = ("", [])
         for piece in function.parts.isEmpty ? function.pieces : pieces {

@@ -33,4 +33,4 @@ LIMIT 20;
 -- param: mode DqliteValue
 SELECT id FROM post
 WHERE (NOT :even OR id % 2 = 0) AND (:author OR author = 0) AND (:mode <> 'é' OR id > 6) AND id <= 12
-ORDER BY CASE WHEN :mode = 'é' THEN id END DESC, id;
+ORDER BY CASE WHEN :mode = 'é' THEN id END DESC, CASE WHEN :mode <> 'é' AND NOT :even THEN id % 3 END, id;
