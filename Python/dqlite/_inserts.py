@@ -21,12 +21,13 @@ _LARGEST_ROWID = 2**63 - 1
 _SEES_EARLIER_ROWS = re.compile(r"\bSELECT\b|\b(last_insert_rowid|changes|total_changes)\s*\(", re.IGNORECASE)
 # Whether each new row of table ?1 gets the next rowid in column ?2, and nothing else happens. A key without an index is
 # the rowid. Triggers, views, and virtual tables have no root page. After the largest rowid, SQLite chooses random ones.
+# A default with total_changes() would not count the earlier rows of its statement.
 _COUNTS_UP = """SELECT CASE WHEN
 EXISTS (SELECT 1 FROM pragma_table_info(?1) WHERE pk AND name = ?2 COLLATE NOCASE)
 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk')
 AND NOT EXISTS (SELECT 1 FROM sqlite_temp_schema WHERE tbl_name = ?1 COLLATE NOCASE)
 AND NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE tbl_name = ?1 COLLATE NOCASE
-    AND (rootpage = 0 OR sql LIKE '%conflict%'))
+    AND (rootpage = 0 OR sql LIKE '%conflict%' OR sql LIKE '%total_changes%'))
 THEN (SELECT max({key}) FROM {table}) <= ?3 END"""
 
 

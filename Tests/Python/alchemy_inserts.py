@@ -9,7 +9,7 @@ from typing import Any
 
 import alchemy_dialect
 from local_nodes import wait_until
-from sqlalchemy import Engine, create_engine, event, exc, func, insert, select, text
+from sqlalchemy import Engine, column, create_engine, event, exc, func, insert, select, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
@@ -130,6 +130,7 @@ class Inserts(unittest.TestCase):
             (loose, plain.values(name=select(func.count(table.c.id)).scalar_subquery()), [{}] * 30),
             (loose, plain.values(name=func.last_insert_rowid()), [{}] * 30),
             (loose, plain.values(name=func.total_changes()), [{}] * 30),
+            (loose.replace("name", "name, other DEFAULT (total_changes())"), plain.returning(column("other")), rows),
             (loose, plain.returning(table.c.name + "?"), rows),
             (loose, insert(table).returning(table.c.name, sort_by_parameter_order=True), rows),
         ]:
