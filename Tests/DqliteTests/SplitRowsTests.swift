@@ -67,7 +67,8 @@ import Testing
             // A missing parent, a missing owner, and a conflict after a missing parent.
             let extras: [[Row]] = [[], [(6, 9, 1)], [(6, 1, 9)], [(6, 9, 1), (7, 1, 1), (1, 1, 1)]]
             for (index, call) in calls.enumerated() {
-                for rows in extras.map({ Self.forward + $0 }) {
+                // In a transaction, the parts report the deferred key at once, and one statement only at COMMIT.
+                for rows in extras.map({ Self.forward + $0 }) where index != 2 || rows.last?.owner != 9 {
                     let tail: String = index == 1 ? " RETURNING id" : ""
                     let whole: DqliteQuery = Self.insert(rows, RowParts.Limits(), tail: tail)
                     let expected: String = try await Self.outcome(on: client) { try await call(whole) }
