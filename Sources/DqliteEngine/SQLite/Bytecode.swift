@@ -219,7 +219,7 @@ enum Bytecode {
     ]
 
     /// Whether an event loop can read JSON. Some versions of SQLite do not limit the depth of JSONB, so that the
-    /// largest value of a brief statement takes 6 MiB of stack.
+    /// largest value of a brief statement takes up to 7 MiB of stack.
     static let hasStackForJSON = defaultStackSize() >= 8 << 20
 
     /// Instructions that insert a row with constants and parameters, and check its constraints. None of them reads or
