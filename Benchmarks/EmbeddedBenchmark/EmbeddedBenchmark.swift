@@ -9,7 +9,7 @@ import ServiceLifecycle
 ///
 ///     embedded-benchmark [quick]
 ///     embedded-benchmark [quick] rows
-///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [jobs] [overload] [busy]
+///     embedded-benchmark [quick] live [select] [latency] [observers] [inboxes] [overload]
 ///
 /// With `rows`, it only reads 100 rows, in process and in plain SQLite. With `live`, it runs the named parts of
 /// ``LiveBenchmark``, or all of them.

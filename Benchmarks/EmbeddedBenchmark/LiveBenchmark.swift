@@ -18,12 +18,8 @@ struct LiveBenchmark {
         case observers
         /// Inserts beside observers of the same table.
         case inboxes
-        /// New jobs with and without failing ones.
-        case jobs
         /// More transactions than the copies can run.
         case overload
-        /// Closures beside other tasks that occupy Swift's threads.
-        case busy
     }
 
     private typealias Instant = ContinuousClock.Instant
@@ -59,9 +55,7 @@ struct LiveBenchmark {
             case .latency: try await benchmark.compareLatency()
             case .observers: try await benchmark.compareInserts()
             case .inboxes: try await InboxBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
-            case .jobs: try await JobBenchmark(leader: leader).run(rounds)
             case .overload: try await OverloadBenchmark(copies: [leader] + benchmark.followers, rounds: rounds).run()
-            case .busy: try await BusyBenchmark(leader: leader, follower: benchmark.followers[0], rounds: rounds).run()
             }
             guard leader.status?.term == term else { throw Failure(message: "an election has disturbed the figures") }
         }

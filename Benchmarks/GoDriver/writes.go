@@ -9,27 +9,14 @@ import (
 	"time"
 )
 
-var (
-	usesWrites  = flag.Bool("writes", false, "compare Swift's write with and without repeatable")
-	earlierCopy = flag.String("earlier", "", "the copy-benchmark of an earlier release, for --writes")
-)
+var usesWrites = flag.Bool("writes", false, "compare Swift's write with and without repeatable")
 
-// compareWrites measures pgbench's transaction in Swift's `write`, with and without `repeatable`. An earlier release
-// runs only the workload "closure", which is repeatable, and has none for a remote client.
+// compareWrites measures pgbench's transaction in Swift's `write`, with and without `repeatable`.
 func compareWrites(ctx context.Context, copy, folder string) error {
 	fmt.Printf("Medians of %d alternating rounds of %g s.\n\n", *rounds, *seconds)
 	fmt.Println("| Comparison | Clients | First | Second | Ratio | Range |\n| --- | ---: | ---: | ---: | ---: | ---: |")
 	for _, roundTrip := range []time.Duration{0, time.Millisecond} {
-		err := withInstances(ctx, copy, filepath.Join(folder, "now"+roundTrip.String()), roundTrip, func(v *versus) {
-			if *earlierCopy == "" {
-				v.writes(nil)
-				return
-			}
-			v.do(func() error {
-				own := filepath.Join(folder, "earlier"+roundTrip.String())
-				return withInstances(ctx, *earlierCopy, own, roundTrip, v.writes)
-			})
-		})
+		err := withInstances(ctx, copy, filepath.Join(folder, roundTrip.String()), roundTrip, (*versus).writes)
 		if err != nil {
 			return err
 		}
@@ -59,23 +46,16 @@ func withInstances(ctx context.Context, copy, folder string, roundTrip time.Dura
 	return nil
 }
 
-// writes prints the rows for one round trip. Without an earlier release, the parameter is nil.
-func (v *versus) writes(earlier *versus) {
-	title := func(place, sides string) string {
-		return fmt.Sprintf("%s, round trips of %s: %s", place, v.roundTrip, sides)
+// writes prints the rows for one round trip.
+func (v *versus) writes() {
+	title := func(place string) string {
+		return fmt.Sprintf("%s, round trips of %s: default / repeatable", place, v.roundTrip)
 	}
-	const once, repeatable = "default / repeatable", "repeatable / earlier release"
 	if v.roundTrip == 0 {
-		v.compare(title("On the leader", once), 16, v.swiftSide("once", 16), v.swiftSide("closure", 16))
-		if earlier != nil {
-			v.compare(title("On the leader", repeatable), 16, v.swiftSide("closure", 16), earlier.swiftSide("closure", 16))
-		}
+		v.compare(title("On the leader"), 16, v.swiftSide("once", 16), v.swiftSide("closure", 16))
 	}
-	v.compare(title("On three instances", once), 15, v.allSide("once"), v.allSide("closure"))
-	if earlier != nil {
-		v.compare(title("On three instances", repeatable), 15, v.allSide("closure"), earlier.allSide("closure"))
-	}
+	v.compare(title("On three instances"), 15, v.allSide("once"), v.allSide("closure"))
 	// The remote client must not share a process with the leader.
 	v.do(func() error { return v.ours.makeLeader(v.ctx, 0) })
-	v.compare(title("In a remote client", once), 16, v.swiftSide("remote-once", 16), v.swiftSide("remote-closure", 16))
+	v.compare(title("In a remote client"), 16, v.swiftSide("remote-once", 16), v.swiftSide("remote-closure", 16))
 }
