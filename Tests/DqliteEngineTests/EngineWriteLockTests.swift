@@ -160,4 +160,21 @@ struct EngineWriteLockTests {
             try two.exec("CREATE TABLE t\(index) (a)")
         }
     }
+
+    @Test(
+        "a read can describe an R*Tree table that its connection has not used yet",
+        arguments: [
+            "SELECT count(*) = 3 FROM pragma_table_info('r')",
+            "SELECT count(*) = 3 FROM sqlite_schema s, pragma_table_info(s.name) WHERE s.rootpage = 0",
+            "SELECT ncol = 3 FROM pragma_table_list WHERE name = 'r'", "SELECT rtreecheck('r') = 'ok'",
+        ])
+    func describesRTree(sql: String) throws {
+        let engine = try TestEngine()
+        let (writer, reader) = (try engine.session(), try engine.session())
+        try writer.exec("CREATE VIRTUAL TABLE r USING rtree(i, a, b)")
+        #expect(try reader.query(sql).rows == [[.integer(1)]])
+        try writer.exec("CREATE TABLE t (a); BEGIN IMMEDIATE")
+        try reader.exec("BEGIN")
+        #expect(try reader.query(sql).rows == [[.integer(1)]])
+    }
 }

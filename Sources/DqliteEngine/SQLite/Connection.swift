@@ -461,6 +461,16 @@ final class Connection {
         return sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_REPREPARE, 0) > 0
     }
 
+    /// Connects the R*Tree tables. Each compiles its own INSERT and DELETE then, which the authorizer would reject
+    /// while a statement runs without the write lock. If a table fails, the statement that uses it reports the error.
+    func connectRTrees() {
+        let sql = """
+            SELECT name FROM main.sqlite_schema
+            WHERE type = 'table' AND rootpage = 0 AND name || '_node' IN (SELECT name FROM main.sqlite_schema)
+            """
+        for row in (try? self.texts(of: sql)) ?? [] { try? self.execute("PRAGMA main.table_info(\(row[0].quoted()))") }
+    }
+
     /// Rolls back an open transaction. No statement may be active, and nothing may interrupt the connection.
     func rollBack() {
         self.authorizer.isOff = true

@@ -259,6 +259,12 @@ extension StatementRunner {
         }
         let traits = statement.traits
         if traits.contains(.readsPragma) { connection.refreshSchema() }
+        // The table of a PRAGMA, or a function such as rtreecheck(), connects virtual tables only while it runs.
+        if traits.contains(.readsPragma) || execution.run.wasCompiledAgain, !traits.contains(.isExplain),
+            !self.holdsWriteLock
+        {
+            connection.connectRTrees()
+        }
         if traits.contains(.changesRows) { execution.run.earlierTotal = connection.counts.total }
         execution.run.mayCommitTemporary = traits.contains(.mayCommit) && connection.isWritingTemporary
         // A request that accepts stale data needs no proof of leadership, but only as long as it reads.
