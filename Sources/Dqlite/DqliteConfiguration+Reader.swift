@@ -15,7 +15,7 @@
         public init(reader: ConfigReader) {
             let snapshot: ConfigSnapshotReader = reader.snapshot()
             let provided = ProvidedSettings { name, isSecret in
-                let key = ConfigKey([name])
+                let key = ConfigKey(name.split(separator: ".").map { String($0) })
                 return snapshot.text(of: key, isSecret).map { ($0, reader.provider(of: key)) }
             }
             self.init(variables: [:], fallbacks: provided.sources)

@@ -18,6 +18,13 @@ struct ProvidedSettings {
                 self.problem = "the ConfigReader has two values for \(variable); remove one of them"
             }
         }
+        // A reader cannot list its keys, so ask for the likely mistakes whose only effect is a leak or a lost backup.
+        for setting in Setting.safeguards where self.provider(of: setting.variable) == nil {
+            let keys: [String] = Self.keys(of: setting.variable)
+            let others = [setting.property, setting.name, setting.name.replacing("-", with: "_")].compactMap(\.self)
+            guard let wrong = others.first(where: { !keys.contains($0) && find($0, true) != nil }) else { continue }
+            self.problem = #"the key "\#(wrong)" of the ConfigReader is not a setting; rename it to "\#(keys[0])""#
+        }
         // A reader lets one provider override only the members, and keeps their number.
         if let count = self.provider(of: "DQLITE_MEMBER_COUNT"), let members = self.provider(of: "DQLITE_MEMBERS"),
             members < count

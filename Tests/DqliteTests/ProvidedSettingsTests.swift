@@ -21,6 +21,16 @@ import Testing
         #expect(self.read(file.merging(variables) { $1 }).problem?.contains("DQLITE_S3_REGION") == true)
     }
 
+    @Test(arguments: [
+        ("permissionsFile", "permissions"), ("continuousBackup.location", "backupTo"), ("backup-to", "backupTo"),
+        ("backup_dir", "backupDir"),
+    ])
+    func otherNameOfASafeguardIsAnError(wrong: String, right: String) {
+        #expect(self.read([wrong: "path"]).problem?.hasSuffix(#"rename it to "\#(right)""#) == true)
+        // A provider of variables answers for several spellings.
+        #expect(self.read([wrong: "path", right: "path"]).problem == nil)
+    }
+
     @Test func firstProviderDecidesHowTheNodeStarts() {
         let file = ["address": "127.0.0.1:1", "members": "a:1", "memberCount": "3"]
         #expect(self.read(["join": "b:1"], file).node.start == .join([.hostname("b", port: 1)], role: .voter))

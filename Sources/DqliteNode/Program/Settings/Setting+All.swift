@@ -16,6 +16,9 @@ extension Setting {
         ("Backups", Self.scheduledBackups + Self.continuousBackup), ("Clients", Self.clients),
     ]
 
+    /// The settings that protect data, and without which a node starts and serves as usual.
+    package static let safeguards: [Setting] = [.permissions] + Self.scheduledBackups + Self.continuousBackup
+
     // MARK: The node and its cluster
 
     static let dataDirectory = Setting(

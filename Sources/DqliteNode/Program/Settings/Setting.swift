@@ -19,7 +19,7 @@ package struct Setting: Sendable {
     /// The name in the environment and in a settings file.
     package let variable: String
     /// The path of the property in ``DqliteNodeConfiguration``, or `nil` if there is none.
-    let property: String?
+    package let property: String?
     package let form: Form
     package let help: String
     /// All valid values, if there are only a few.
