@@ -62,6 +62,28 @@ package struct DirectorySalvage {
         try Files.remove(mark)
     }
 
+    /// Throws an error if a file is a database of a node whose log may have later changes, so that only a backup or a
+    /// salvage has all its rows. Blocks on disk I/O.
+    package static func checkIsNotNeeded(for file: String) throws(DqliteNodeError) {
+        guard let resolved = try? Files.resolved(file), let path = DataDirectory.enclosing(resolved),
+            let name = resolved.split(separator: "/").last, resolved == "\(path)/databases/\(name)"
+        else { return }
+        let problem: String
+        do {
+            let directory = try DataDirectory(reading: path)
+            defer { withExtendedLifetime(directory) {} }
+            // Without a readable log, the file is the best that is left.
+            guard let data = try? StoredData(in: directory, work: WorkProgress()) else { return }
+            let key = DatabaseKey(String(name))
+            guard data.changes[key]?.last?.index ?? .zero > data.checkpoints[key]?.done ?? .zero else { return }
+            problem = "its node's log has later changes; run \"dqlite salvage\" on \(path)"
+        } catch {
+            guard error.code == .locked else { return }
+            problem = "its node is running, and may have later changes in its log; run \"dqlite backup\""
+        }
+        throw DqliteNodeError(.dataDirectory, "cannot import \(file): \(problem), and import the result")
+    }
+
     /// Returns the current data, and the data that the node has moved aside, as far as they contain databases.
     private static func sources(in directory: DataDirectory, work: WorkProgress) throws -> [StoredData] {
         // If the node has stopped while it was moving its files aside, each part is in one of two places.
