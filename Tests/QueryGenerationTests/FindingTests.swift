@@ -124,4 +124,22 @@ import Testing
         let messages = try MigrationProject(["1_a.sql": table, "2_b.sql": migration]).messages()
         #expect(messages.map { $0.contains("error:") && $0.contains("AUTOINCREMENT") } == (isUsedTwice ? [true] : []))
     }
+
+    /// With seconds in the column, a date in the standard form would delete all rows.
+    @Test(arguments: [
+        ("type: DATETME Date unix-seconds", "", true), ("type: TIMESTAMP Date unix-seconds", "", true),
+        ("column: v.at Date unix-seconds", "", true), ("", "-- param: at Date unix-seconds", true),
+        ("type: UUID UUID blob", "", false), ("type: TIMESTAMP Date", "", false), ("", "-- param: at Date", false),
+        ("type: TIMESTAMP Date unix-seconds\ncolumn: t.at Date standard", "", false),
+        ("column: v.at Date unix-seconds\ncolumn: t.at Date unix-seconds", "", false),
+    ])
+    func storedFormWithoutEffectStopsTheBuild(settings: String, annotation: String, stops: Bool) throws {
+        let project = try MigrationProject([
+            "1_a.sql": "CREATE TABLE t (at DATETIME UNIQUE); CREATE VIEW v AS SELECT at FROM t;",
+            "/queries.conf": settings,
+            "/Queries/a.sql": "\(annotation)\n-- name: expire :exec\nDELETE FROM t WHERE at < :at;",
+        ])
+        #expect(try project.generate().diagnostics.map(\.severity) == [stops ? .error : .warning])
+        #expect(try project.generate().files.isEmpty == stops)
+    }
 }

@@ -9,9 +9,10 @@ extension Schema {
         // The first four also apply to the results of expressions.
         let declared = Set(
             ["INTEGER", "REAL", "TEXT", "BLOB"] + self.columns.flatMap { TypeMap.keys($0.declaredType) })
+        var unused: [(type: TypeSpelling?, offset: Int, message: String)] = []
         for type in settings.declaredTypes where !declared.contains(type.text) {
             let hint = Suggestion.hint(for: type.text, in: declared.sorted())
-            diagnostics.warning(file, type.offset, "no column is declared as \(type.text)\(hint)")
+            unused.append((settings.types[type.text], type.offset, "no column is declared as \(type.text)\(hint)"))
         }
         for type in settings.declaredTypes where settings.types[type.text]?.isOptional == false {
             diagnostics.warning(file, type.offset, "the ! has no effect here; write it in a \"column:\" line")
@@ -22,9 +23,9 @@ extension Schema {
                 let index: Int = try self.setType(setting)
                 if setting.type.isOptional == false { self.columns[index].isNotNull = true }
                 if self.table(setting.table)?.isView == true {
-                    diagnostics.warning(
-                        file, setting.offset,
-                        "the columns of the view \(setting.table) have the types of their tables; set the type there")
+                    let message =
+                        "the columns of the view \(setting.table) have the types of their tables; set the type there"
+                    unused.append((setting.type, setting.offset, message))
                 }
                 guard setting.kind == .enum else { continue }
                 let new = try ColumnEnum(setting, database)
@@ -49,11 +50,28 @@ extension Schema {
             }
         }
         try self.passOnTypes(database)
+        for (type, offset, message) in unused {
+            if let type, let column = self.columnThatMisses(type) {
+                let effect = "\(column.table).\(column.name) has the standard form, so correct or remove this line"
+                diagnostics.finding(file, offset, effect + ": " + message)
+            } else {
+                diagnostics.warning(file, offset, message)
+            }
+        }
         self.hasCents = self.columns.contains(where: \.type.isCents)
         // A stored form changes the storage classes of a column.
         try self.addContents(database)
         self.ignoreColumns(settings, database, &diagnostics)
         return enums
+    }
+
+    /// Returns a column for which the stored form of a setting without an effect was probably meant. Its functions
+    /// would compile, but compare and store values in another form.
+    private func columnThatMisses(_ type: TypeSpelling) -> Column? {
+        guard let form = type.form, form != .standard else { return nil }
+        let columns = self.tables.filter { !$0.isView }.flatMap { self.columns[$0.columns] }
+            .filter { $0.type.name == type.name }
+        return columns.contains { $0.type.form == form } ? nil : columns.first { $0.type.form == nil }
     }
 
     /// Returns the table that a setting names.

@@ -84,7 +84,7 @@ struct QueryFileParser {
         }
     }
 
-    /// Warns about annotations that have no effect, because they are not between a name and its statement.
+    /// Reports annotations that have no effect, because they are not between a name and its statement.
     private func reportMisplacedAnnotations(_ diagnostics: inout Diagnostics) {
         var followsName = false
         for token in self.tokens {
@@ -94,9 +94,14 @@ struct QueryFileParser {
             else { continue }
             if annotation.key == "name" { followsName = true }
             guard !followsName else { continue }
-            diagnostics.warning(
-                self.file, annotation.offset,
-                "this annotation has no effect; move it between the line with the name and the statement")
+            let message = "this annotation has no effect; move it between the line with the name and the statement"
+            let type = annotation.words.count > 2 ? try? TypeSpelling(annotation.words.dropFirst()) : nil
+            // The compiler notices a missing type, but not a missing stored form.
+            if type?.form == nil {
+                diagnostics.warning(self.file, annotation.offset, message)
+            } else {
+                diagnostics.finding(self.file, annotation.offset, message)
+            }
         }
     }
 
