@@ -7,7 +7,14 @@ extension DqliteNodeConfiguration {
     /// Changes beyond 8 MiB wait for their upload in a temporary file in the leader's data directory. If that disk is
     /// nearly full, the leader keeps up to 64 MiB in memory instead, and stores restore points ten times as often. It
     /// compresses about 40 MB per second on one processor, and stores changes beyond 8 MiB for each second of the
-    /// ``interval`` uncompressed.
+    /// ``interval`` uncompressed. The system's zlib roughly halves text and indexes.
+    ///
+    /// While the leader uploads a large database that is new or was rewritten, restore points cover only the other
+    /// databases. The same applies while a database is damaged on the leader. Its last stored state does not expire
+    /// meanwhile.
+    ///
+    /// One jump of the leader's clock expires at most an eighth of the ``retention`` early. A long shutdown looks like
+    /// such a jump, so the restore points before it stay longer.
     public struct ContinuousBackup: Sendable {
         /// A directory or `s3://BUCKET/PREFIX`. The default, `nil`, turns the backup off unless ``storage`` is set.
         ///
