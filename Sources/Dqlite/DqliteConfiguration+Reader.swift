@@ -9,6 +9,8 @@
         /// `DQLITE_TLS_CERTIFICATE`. A list can be an array. `data` is required, so that a wrong scope does not create
         /// an empty database.
         ///
+        /// The first provider that has a setting wins, but `memberCount` can come from a later one than `members`.
+        ///
         /// If a value is invalid, ``DqliteDatabase/run()`` fails, and names its variable.
         ///
         /// - Parameter reader: A reader for the scope of these keys, such as `config.scoped(to: "dqlite")`.

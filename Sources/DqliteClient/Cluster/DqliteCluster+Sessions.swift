@@ -24,7 +24,9 @@ extension DqliteCluster {
     /// Ends a session on any member, and waits until it has released its write lock.
     ///
     /// The member interrupts the session's statement, and rolls back its transaction. A commit that has begun ends as
-    /// usual. `docs/monitoring.md` says what the client of the session sees.
+    /// usual. A running statement fails with SQLITE_INTERRUPT (9), and the next statement of an idle session with
+    /// SQLITE_ABORT (4), or in a transaction also with SQLITE_ABORT_ROLLBACK (516). Swift clients continue in a new
+    /// session.
     ///
     /// - Parameter id: The ``DqliteSessionList/Session/id`` of the session.
     /// - Returns: `false` if all members have responded, and none has the session, because it has already ended.

@@ -30,12 +30,7 @@ struct CommandsManualTests {
                 let name = (argument.valueName ?? "").uppercased()
                 return argument.isOptional ? " [\(name)]" : " \(name)"
             }
-            let flags = shown.compactMap(\.preferredName?.name).filter { !["help", "version"].contains($0) }
-            let reachesCluster = flags.contains("members")
-            let own = flags.filter { !reachesCluster || $0 != "settings-file" && !$0.hasPrefix("tls-") }
-            let list =
-                path == "node" ? "All [settings](settings.md)" : own.map { "`--\($0)`" }.joined(separator: ", ")
-            return ["| `\(path)\(operands.joined())` | \(self.abstract ?? "") | \(list) |\n"]
+            return ["| `\(path)\(operands.joined())` | \(self.abstract ?? "") |\n"]
         }
     }
 
@@ -45,7 +40,7 @@ struct CommandsManualTests {
         let output = try await Tool.run(["--experimental-dump-help"]).output
         let commands = try #require(try JSONDecoder().decode(Help.self, from: Data(output.utf8)).command.subcommands)
         let rows = commands.filter { $0.commandName != "help" }.flatMap { $0.rows(after: "") }
-        let head = "| Command | Effect | Flags |\n| --- | --- | --- |\n"
+        let head = "| Command | Effect |\n| --- | --- |\n"
         try DocumentationPage.expect(head + rows.joined(), in: "docs/commands.md")
     }
 }
