@@ -165,6 +165,7 @@ class Connection:
         return Cursor(self).execute(sql, parameters)
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Cursor:
+        """Sends a list or a tuple in a transaction as batches, each of which may take the sum of its rows' timeouts."""
         return Cursor(self).executemany(sql, parameters)
 
     def executescript(self, script: str, /) -> Cursor:
@@ -391,7 +392,11 @@ class Connection:
         return not self._transaction.has_written and self.in_transaction
 
     def _can_batch_rows(self) -> bool:
-        """Returns whether a transaction is open, on a leader whose limits let many rows share a request."""
+        """Returns whether a transaction is open, on a leader whose limits let many rows share a request.
+
+        They do not if its --maximum-statement-duration is below its --maximum-transaction-duration, if it has
+        --maximum-temporary-size, or if it limits requests to less than 2 MiB.
+        """
         with self._lock:
             return self._client.can_batch_rows()
 
