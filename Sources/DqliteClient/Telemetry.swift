@@ -4,6 +4,9 @@ import NIOCore
 import Tracing
 
 /// Creates a span and metrics for each call. Neither contains the values of parameters or rows.
+///
+/// Spans have the attributes `db.system.name`, `db.namespace`, `db.query.text`, `server.address`, and `server.port`. A
+/// failure adds `error.type`, and can add `dqlite.outcome` and SQLite's code as `db.response.status_code`.
 final class Telemetry: Sendable {
     enum Operation: String, CaseIterable {
         case query, execute, transaction

@@ -25,6 +25,13 @@ extension DqliteQueryable {
     /// follower stops using its replica for a while if that has cost more time than it has saved, for example because
     /// the closures have only one statement, or a commit takes longer than their round trips.
     ///
+    /// On a replica, SQL's `now` is behind the leader's clock by about half a round trip. If the leader gets another
+    /// result than the replica, the call fails with a temporary error unless it is repeatable, and only repeatable
+    /// closures use the replica until the leader changes.
+    ///
+    /// The closure runs on task executors that the whole process shares, with a thread for each processor, unless its
+    /// task already prefers one. If a remote client's process freezes, it loses the write lock within 3 seconds.
+    ///
     /// The timeout is not a deadline for `body`. With a timeout of one second, the call waits only a second for the
     /// lock, but still commits a closure that takes 4 seconds. To enforce a deadline, cancel the task.
     ///

@@ -68,6 +68,7 @@ extension DqliteMoney: DqliteDecodable, DqliteEncodable {
 }
 
 extension DqliteMoney: Codable {
+    /// Decodes a string such as `"59.97"`, and rejects a number. Only stored JSON has the number of cents.
     public init(from decoder: any Decoder) throws {
         let container: any SingleValueDecodingContainer = try decoder.singleValueContainer()
         if decoder.userInfo[.isStoredJSON] != nil {

@@ -31,6 +31,15 @@ extension DqliteQuery {
     /// If the rows are large, the query keeps them instead of their SQL and their values. A client then splits them if
     /// necessary, stores all or none, and returns the rows and the count of all parts. A fragment is never split.
     ///
+    /// A call with up to 32,766 values and 64 MiB is one statement. A part has at most 500 rows, 4,000 values, or about
+    /// 1 MiB. Up to 16 parts share one timeout, and the COMMIT gets the sum of these timeouts. A batch with such a call
+    /// sends its statements one by one, and an optimistic transaction takes the write lock.
+    ///
+    /// If a row refers to a row of a later part, the call starts over, and checks the foreign keys at its end, which is
+    /// slow without an index on the referring column. Inside a transaction or a batch, that check fails if a deferred
+    /// key is violated too, so insert the parents of such keys first. SQLite checks a key to another table after each
+    /// part, so a row with a missing parent can fail the call even if a later row replaces it.
+    ///
     /// - Parameter deferringKeys: Whether a row can refer to a later one, and the statement has no action RESTRICT.
     public mutating func finishRows(deferringKeys: Bool = false) {
         self.finishRows(deferringKeys: deferringKeys, limits: RowParts.Limits())

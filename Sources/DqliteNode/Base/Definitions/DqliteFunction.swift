@@ -11,6 +11,11 @@ import NIOCore
 ///
 /// The closure runs on the threads of the databases, possibly on several at once, and cannot be interrupted. It must
 /// not use a database or have side effects, because a read can run again. See `docs/functions.md`.
+///
+/// The name cannot be `changes`, `total_changes`, or `last_insert_rowid`.
+///
+/// A local read or a live query moves to the leader if its own node lacks the function. A closure that is not
+/// repeatable cannot move, so its call fails with a temporary error, and the next second's calls run on the leader.
 public struct DqliteFunction: Sendable {
     package let definition: Definition
     package let argumentTypes: [Any.Type]
