@@ -131,11 +131,12 @@ import Testing
         ("column: v.at Date unix-seconds", "", true), ("", "-- param: at Date unix-seconds", true),
         ("type: UUID UUID blob", "", false), ("type: TIMESTAMP Date", "", false), ("", "-- param: at Date", false),
         ("type: TIMESTAMP Date unix-seconds\ncolumn: t.at Date standard", "", false),
+        ("type: DATETME Date unix-seconds\ncolumn: t.other Date unix-seconds", "", true),
         ("column: v.at Date unix-seconds\ncolumn: t.at Date unix-seconds", "", false),
     ])
     func storedFormWithoutEffectStopsTheBuild(settings: String, annotation: String, stops: Bool) throws {
         let project = try MigrationProject([
-            "1_a.sql": "CREATE TABLE t (at DATETIME UNIQUE); CREATE VIEW v AS SELECT at FROM t;",
+            "1_a.sql": "CREATE TABLE t (at DATETIME UNIQUE, other INT); CREATE VIEW v AS SELECT at FROM t;",
             "/queries.conf": settings,
             "/Queries/a.sql": "\(annotation)\n-- name: expire :exec\nDELETE FROM t WHERE at < :at;",
         ])

@@ -69,9 +69,8 @@ extension Schema {
     /// would compile, but compare and store values in another form.
     private func columnThatMisses(_ type: TypeSpelling) -> Column? {
         guard let form = type.form, form != .standard else { return nil }
-        let columns = self.tables.filter { !$0.isView }.flatMap { self.columns[$0.columns] }
-            .filter { $0.type.name == type.name }
-        return columns.contains { $0.type.form == form } ? nil : columns.first { $0.type.form == nil }
+        return self.tables.filter { !$0.isView }.flatMap { self.columns[$0.columns] }
+            .first { $0.type.name == type.name && $0.type.form == nil }
     }
 
     /// Returns the table that a setting names.
