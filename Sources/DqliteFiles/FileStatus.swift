@@ -18,9 +18,10 @@ package struct FileStatus: Sendable {
     /// Values that change when the file is written.
     package var version: [Int] { [self.size, self.modified.seconds, self.modified.nanoseconds] }
 
+    let owner: uid_t
+    let group: gid_t
     private let device: dev_t
     private let inode: ino_t
-    private let owner: uid_t
     private let modified: (seconds: Int, nanoseconds: Int)
 
     /// Examines a file. A symbolic link counts as its target, unless `followsLink` is `false`.
@@ -55,6 +56,7 @@ package struct FileStatus: Sendable {
         self.device = status.st_dev
         self.inode = status.st_ino
         self.owner = status.st_uid
+        self.group = status.st_gid
     }
 
     package func isOnSameDisk(as other: FileStatus) -> Bool { self.device == other.device }

@@ -164,8 +164,15 @@ package enum Files {
     }
 
     /// Creates a file that must not exist, and syncs its content.
-    package static func create(_ path: String, with bytes: [UInt8], permissions: Int = 0o600) throws(FileError) {
+    ///
+    /// - Parameter model: A file whose owner the new one gets, if this process may give files away.
+    package static func create(
+        _ path: String, with bytes: [UInt8], permissions: Int = 0o600, ownedLike model: OpenFile? = nil
+    ) throws(FileError) {
         let file = try OpenFile(path, .new, permissions: permissions)
+        if let status = try? model.map(FileStatus.init(of:)), !status.isOwn {
+            _ = fchown(file.descriptor, status.owner, status.group)
+        }
         try file.write(bytes, at: 0)
         try file.sync()
     }
@@ -174,17 +181,18 @@ package enum Files {
     ///
     /// - Parameters:
     ///   - temporary: The path of the new file until it is complete. Nothing else may use that path.
+    ///   - model: As in ``create(_:with:permissions:ownedLike:)``.
     ///   - syncsName: Whether to sync the directory, which some cannot be. Otherwise, the old file can come back.
     package static func replace(
         _ path: String, with bytes: [UInt8], through temporary: String? = nil, permissions: Int = 0o600,
-        syncsName: Bool = true
+        ownedLike model: OpenFile? = nil, syncsName: Bool = true
     ) throws(FileError) {
         let temporary = temporary ?? path + ".new"
         // Without a free descriptor, fail before the file is replaced.
         let directory = syncsName ? try OpenFile(self.parent(of: path), .directory) : nil
         try self.remove(temporary)
         do {
-            try self.create(temporary, with: bytes, permissions: permissions)
+            try self.create(temporary, with: bytes, permissions: permissions, ownedLike: model)
             try self.rename(temporary, to: path)
         } catch {
             try? self.remove(temporary)

@@ -82,6 +82,18 @@ import Testing
         }
     }
 
+    /// Otherwise, the node could not start after `sudo dqlite recover`.
+    @Test func newFileBelongsToTheUserOfTheNode() throws {
+        try withTemporaryDirectory { path in
+            let directory = try DataDirectory(path: path)
+            // Only root can give a file away.
+            let owner: uid_t = chown(path + "/lock", 4711, 4711) == 0 ? 4711 : geteuid()
+            try directory.replace(path + "/mark", with: [1])
+            var status = stat()
+            #expect(stat(path + "/mark", &status) == 0 && status.st_uid == owner)
+        }
+    }
+
     @Test func locksDirectory() throws {
         try withTemporaryDirectory { path in
             let first = try DataDirectory(path: path)

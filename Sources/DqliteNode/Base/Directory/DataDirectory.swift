@@ -233,8 +233,12 @@ package final class DataDirectory: Sendable {
     }
 
     /// Durably replaces a file, so that a crash leaves either the old content or the new one.
+    ///
+    /// The file belongs to the node's user even if root runs a command such as `dqlite recover`.
     func replace(_ file: String, with bytes: [UInt8]) throws(DqliteNodeError) {
-        do { try Files.replace(file, with: bytes) } catch { throw DqliteNodeError(.dataDirectory, error) }
+        do { try Files.replace(file, with: bytes, ownedLike: self.lock) } catch {
+            throw DqliteNodeError(.dataDirectory, error)
+        }
     }
 }
 
