@@ -387,7 +387,7 @@ class Sessions(NodeTest):
                 for number, _ in cursor:
                     numbers.append(number)
             self.assertEqual(numbers, list(range(1, len(numbers) + 1)))
-        self.assertIsNone(cursor.fetchone())
+        self.assertRaisesRegex(dqlite.OperationalError, "an earlier fetch has failed", cursor.fetchone)
 
     def test_dropped_objects_release_what_they_hold(self):
         self.connect_with_table()
