@@ -1,4 +1,4 @@
-/// The answers of the other voters to a node that is restored or has no witness.
+/// The answers of the other voters to a node that is restored, or has not caught up since its start.
 struct RollCall: Sendable {
     /// The last entry of a log. A later one belongs to a log that is more up to date (paper 5.4.1).
     struct LogEnd: Comparable, Sendable {
@@ -19,12 +19,17 @@ struct RollCall: Sendable {
     }
 
     var answers: [NodeID: Answer] = [:]
-    /// Whether all voters or a witness have answered, or an operator has given up on the others.
+    /// Whether all voters have answered, or an operator has given up on the others.
     var isComplete = false
-    /// The time from which a witness that has ended a wait is enough.
-    var deadline: MonotonicInstant?
+    /// The oldest log that a witness has named.
+    var witnessLog: LogEnd?
 
-    var newestLog: LogEnd? { self.answers.values.compactMap(\.log).max() }
+    /// The oldest log that contains every committed entry which the node may have forgotten, or `nil` if none is known.
+    var safeLog: LogEnd? {
+        guard self.isComplete else { return self.witnessLog }
+        let newest: LogEnd = self.answers.values.compactMap(\.log).max() ?? LogEnd(term: .zero, index: .zero)
+        return min(newest, self.witnessLog ?? newest)
+    }
 }
 
 /// The reason why a node that waits does not continue with the voters that respond.
@@ -34,11 +39,14 @@ package enum ResumeRefusal: Error, Hashable, Sendable {
     case undecided(NodeID)
 }
 
-/// Voters that may have lost data, because they are restored or have no witness (rule 47).
+/// Voters that may have lost data, because they are restored or have not caught up since their start (rule 47).
 ///
 /// Such a voter can still learn an upper bound of what it has promised. A node that sends a pre-vote is neither a
 /// leader nor a candidate. Once all other voters have sent one, each forgotten vote belongs to one of their terms, and
 /// each forgotten acknowledgment of a committed entry is covered by the newest of their logs.
+///
+/// The log of one witness is enough for a voter that is not exposed. The witness's sightings alone are not, because it
+/// may have crashed before it saved the last ones.
 extension Raft {
     /// The number of election timeouts after which a voter no longer counts as responding. A node that waits asks the
     /// others in each one.
@@ -51,69 +59,70 @@ extension Raft {
     private static let skippedTerms: UInt64 = 1 << 16
 
     /// Whether this node may have forgotten votes or acknowledgments.
-    var isInDoubt: Bool { self.lostState != nil || !self.hasWitness }
+    var isInDoubt: Bool { self.lostState != nil || self.needsWitness }
 
     /// Whether this node neither votes nor campaigns for that reason.
     var isWaiting: Bool {
         #if PlantedDefects
             if self.defects.contains(.needsNoWitness) { return self.isRestored }
         #endif
-        return self.isInDoubt && !self.rollCall.isComplete
+        return self.isInDoubt && self.rollCall.safeLog == nil
     }
 
-    /// Returns `true` if this node may help to elect a log, because no other voter has named a newer one.
+    /// Returns `true` if this node may help to elect a log, because it has all entries that this node may have lost.
     func maySupport(index: LogIndex, term: Term) -> Bool {
         #if PlantedDefects
             if self.defects.contains(.supportsAnyLog) { return true }
         #endif
-        guard self.rollCall.isComplete, let newest = self.rollCall.newestLog else { return true }
-        return RollCall.LogEnd(term: term, index: index) >= newest
+        return self.rollCall.safeLog.map { RollCall.LogEnd(term: term, index: index) >= $0 } ?? true
     }
 
     /// Records what a message says about its sender. Call this after its sightings are processed.
     mutating func hear(_ message: Message, from sender: NodeID) {
-        let server: Configuration.Server? = self.configuration[sender]
         var isVoter: Bool = message.report.isVoter
-        var isLeader = false
+        var log: RollCall.LogEnd?
+        var preVoteTerm: Term?
         switch message {
-        case .appendEntries: isLeader = true
-        case .requestVote(let request): isVoter = isVoter || self.configuration.isVoter(sender, in: request.directory)
+        case .appendEntries(let request):
+            // A log with any entry of this term has all that were committed earlier. The leader's sightings cover the
+            // later ones, because it has not restarted since.
+            isVoter = true
+            log = RollCall.LogEnd(term: request.term, index: .zero)
+        case .requestVote(let request):
+            isVoter = isVoter || self.configuration.isVoter(sender, in: request.directory)
+            guard isVoter, request.lastLogTerm < request.term else { break }
+            log = RollCall.LogEnd(term: request.lastLogTerm, index: request.lastLogIndex)
+            if request.preVote { preVoteTerm = Term(request.term.rawValue - 1) }
         case .requestVoteResult(let result):
             isVoter = isVoter || self.configuration.isVoter(sender, in: result.directory)
         case .appendEntriesResult, .installSnapshot, .timeoutNow: return
         }
-        isVoter = isVoter || isLeader
-        let isWitness: Bool = message.report.pulse.map { isVoter && $0 + 1 >= self.durablePulse } ?? true
-        if isWitness, isLeader || !self.isMajorityPresent {
-            self.hasWitness = true
-        } else if isWitness, self.rollCall.deadline == nil {
-            // The witness may have crashed before it saved its last sightings, and this node could now be elected
-            // without it. The newest log therefore gets the first chance.
-            self.rollCall.deadline = self.now + self.settings.electionTimeout * Self.timeoutsUntilAbsent
+        if message.report.pulse == nil { self.needsWitness = false }
+        guard self.isInDoubt else { return self.endDoubt() }
+        if let log, let pulse = message.report.pulse, pulse + 1 >= self.durablePulse, self.lostState == nil,
+            self.rollCall.witnessLog.map({ log < $0 }) ?? true
+        {
+            self.rollCall.witnessLog = log
+            if let preVoteTerm { self.abstain(through: preVoteTerm) }
         }
-        guard self.isInDoubt else {
-            self.rollCall = RollCall()
-            return
-        }
-        guard server?.role == .voter else { return }
+        guard self.configuration.isVoter(sender) else { return }
         var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
         answer.heard = self.now
         answer.isEmpty = !isVoter
-        if isVoter, case .requestVote(let request) = message, request.preVote, request.lastLogTerm < request.term {
+        if let log, let preVoteTerm {
             // Each pre-vote is a bound, and the lowest one excludes the fewest candidates.
-            let end = RollCall.LogEnd(term: request.lastLogTerm, index: request.lastLogIndex)
-            answer.log = min(end, answer.log ?? end)
-            answer.term = max(answer.term, Term(request.term.rawValue - 1))
+            answer.log = min(log, answer.log ?? log)
+            answer.term = max(answer.term, preVoteTerm)
+        } else if answer.isEmpty, self.lostState == nil {
+            answer.log = nil
         }
         self.rollCall.answers[sender] = answer
-        let isEnough: Bool = self.unansweredVoters.isEmpty || (isWitness && answer.log != nil && self.lostState == nil)
-        if isEnough, !self.rollCall.isComplete { self.completeRollCall() }
+        if self.unansweredVoters.isEmpty, !self.rollCall.isComplete { self.completeRollCall() }
     }
 
-    /// Ends the search of a node that has waited long enough after hearing a witness, or needs none.
+    /// Ends the search of a node that has become the only voter.
     mutating func tickRollCall() {
-        guard self.lostState == nil, !self.hasWitness else { return }
-        if self.isOnlyVoter || self.rollCall.deadline.map({ self.now >= $0 }) == true { self.endDoubt() }
+        if self.lostState == nil, self.needsWitness, self.isOnlyVoter { self.endDoubt() }
     }
 
     /// An empty directory has nothing newer. But if this node has lost entries too, that was their last copy.
@@ -128,23 +137,27 @@ extension Raft {
         self.rollCall.isComplete = true
         // A leader that the node has followed so far may have been replaced.
         self.pulse.caughtUp = nil
-        let highest: Term = self.rollCall.answers.values.map(\.term).max() ?? .zero
-        if highest > self.term { self.becomeFollower(term: highest, leader: nil) }
-        // The node may have voted in this term. A vote for itself keeps it from doing that again.
-        if highest == self.term, self.hardState.vote == nil { self.hardState.vote = self.id }
+        self.abstain(through: self.rollCall.answers.values.map(\.term).max() ?? .zero)
+    }
+
+    /// Gives up the votes of all terms up to one, because this node may have forgotten that it has cast them.
+    private mutating func abstain(through term: Term) {
+        if term > self.term { self.becomeFollower(term: term, leader: nil) }
+        // A vote for itself keeps the node from casting another one.
+        if term == self.term, self.hardState.vote == nil { self.hardState.vote = self.id }
     }
 
     /// Makes this node an ordinary voter again once it has everything that it may have lost.
     mutating func endRollCall() {
-        guard self.rollCall.isComplete, self.hasCaughtUpOnce, self.lostState.map(self.hasReached) ?? true else {
-            return
-        }
+        guard self.isInDoubt, self.rollCall.safeLog != nil, self.hasCaughtUpOnce,
+            self.lostState.map(self.hasReached) ?? true
+        else { return }
         self.endDoubt()
     }
 
     mutating func endDoubt() {
         self.lostState = nil
-        self.hasWitness = true
+        self.needsWitness = false
         self.rollCall = RollCall()
     }
 
@@ -167,10 +180,14 @@ extension Raft {
         guard self.isInDoubt, self.role != .leader, self.configuration.isVoter(self.id, in: self.directory) else {
             return []
         }
-        guard self.rollCall.isComplete else { return self.unansweredVoters }
+        guard let safe = self.rollCall.safeLog else { return self.unansweredVoters }
         let own = RollCall.LogEnd(term: self.log.lastTerm, index: self.log.lastIndex)
         let best: RollCall.LogEnd = self.presentAnswers.values.compactMap(\.log).reduce(own, max)
-        return self.configuration.voters.filter { self.rollCall.answers[$0]?.log ?? own > best }
+        guard best < safe else { return [] }
+        let unanswered: [NodeID] = self.rollCall.isComplete ? [] : self.unansweredVoters
+        return self.configuration.voters.filter {
+            unanswered.contains($0) || self.rollCall.answers[$0]?.log ?? own > best
+        }
     }
 
     /// The voters for which this node waits, although a majority responds, and none of them has a leader.

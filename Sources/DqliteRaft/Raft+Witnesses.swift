@@ -6,7 +6,7 @@
 /// a delayed message also shows an old state.
 ///
 /// A voter that has left long ago has no recent sightings. A node that starts therefore votes only after it has heard a
-/// *witness*: a voter whose pulse is at least its own minus one.
+/// *witness*: a voter whose pulse is at least its own minus one. ``RollCall`` decides which logs it then supports.
 extension Raft {
     /// Whether another node has seen the directory of this one in a later state, and this node has neither caught up
     /// nor heard all voters. Until then, it does not vote or become a candidate, and its acknowledgments do not count.

@@ -98,8 +98,8 @@ package struct Raft: Sendable {
     var sightings: [Sighting] = []
     /// The state in which other nodes have seen this node's directory, or `nil` if it is not known to have lost data.
     var lostState: Sighting?
-    /// Whether this node has heard a witness since its start, or needs none.
-    var hasWitness = false
+    /// Whether this node relies on a witness, because it has not caught up since its start.
+    var needsWitness = true
     var rollCall = RollCall()
     /// Whether a voter has asked for a vote since this node last asked for witnesses.
     var wasAskedByVoter = false

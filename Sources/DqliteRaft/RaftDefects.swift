@@ -31,7 +31,7 @@
         package static let suspicionEndsPromise = RaftDefects(rawValue: 1024)
         /// Votes and campaigns after a start without having heard a witness.
         package static let needsNoWitness = RaftDefects(rawValue: 1 << 16)
-        /// Votes for any log once all voters have sent a pre-vote, although one of them has named a newer log.
+        /// Votes for any log once it has heard a witness or all voters, although they have named a newer log.
         package static let supportsAnyLog = RaftDefects(rawValue: 1 << 17)
         /// Stops cleanly without waiting for two pulses.
         package static let stopsWithoutPulses = RaftDefects(rawValue: 1 << 18)

@@ -48,7 +48,7 @@ extension Raft {
         self.terms.connect(to: self.log)
         self.terms.extend(through: self.knownCommit, of: self.log)
         // Any voter is a witness for the first two pulses, and no election succeeds without hearing one.
-        self.hasWitness = self.pulse.taken <= 1 || !self.pulse.needsWitness || self.isOnlyVoter
+        self.needsWitness = self.pulse.taken > 1 && self.pulse.needsWitness && !self.isOnlyVoter
     }
 
     private mutating func currentWitnessState() -> WitnessState {

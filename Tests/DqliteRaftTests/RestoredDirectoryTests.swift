@@ -142,32 +142,78 @@ import Testing
         try cluster.expectWorks(with: ["a", "b"])
     }
 
-    /// The snapshot is from the last moment before a crash, so the third voter has saved no sighting that exposes it.
-    @Test func witnessThatEndsWaitGetsFirstChance() throws {
-        for delay in 0..<6 {
-            let cluster = try TestCluster.pulsing()
-            cluster.stop(3)
-            let (copy, saved) = (cluster[2].storage.copy(), cluster[1].storage.witnessState)
-            try cluster.write("b")
-            cluster.kill(1, 2)
-            cluster[1].storage.witnessState = saved
-            cluster.start(2, 3, from: [2: copy])
-            cluster.pass(seconds: 6 + delay)
-            cluster.start(1)
+    /// Returns a cluster that is down, and a copy of node 2 that lacks "b". It is from the last moment before the
+    /// crash, so node 1 has saved no sighting that exposes it.
+    private static func crashedAfterCopy() throws -> (cluster: TestCluster, copy: TestStorage) {
+        let cluster = try TestCluster.pulsing()
+        cluster.stop(3)
+        let (copy, saved) = (cluster[2].storage.copy(), cluster[1].storage.witnessState)
+        try cluster.write("b")
+        cluster.kill(1, 2)
+        cluster[1].storage.witnessState = saved
+        return (cluster, copy)
+    }
+
+    @Test(arguments: [[2, 3, 1], [2, 1, 3], [1, 2, 3], [3, 1, 2]] as [[UInt64]])
+    func logOfWitnessProtectsWhatItsSightingsLack(order: [UInt64]) throws {
+        for delay in [0, 1, 7, 10] {
+            let (cluster, copy) = try Self.crashedAfterCopy()
+            for id in order {
+                if id == order.last { cluster.pass(seconds: order.last == 1 ? delay : min(delay, 1)) }
+                cluster.start(id, from: [2: copy])
+            }
             try cluster.expectWorks(with: ["a", "b"])
         }
     }
 
-    @Test func witnessThatFailsAgainHasStillEndedWait() throws {
+    @Test(arguments: [false, true]) func restoredVoterWaitsAgainIfWitnessFails(startsLast: Bool) throws {
+        let (cluster, copy) = try Self.crashedAfterCopy()
+        cluster.start(2, from: [2: copy])
+        if !startsLast { cluster.start(3) }
+        cluster.start(1)
+        cluster.kill(1)
+        if startsLast { cluster.start(3) }
+        cluster.expectWait(of: 2, for: 1)
+        cluster.start(1)
+        try cluster.expectWorks(with: ["a", "b"])
+    }
+
+    @Test func witnessWithSameLogHasEndedWaitEvenIfItFails() throws {
         let cluster = try Self.staggered()
-        // Only the witness has this entry, which was never committed.
+        cluster.start(1)
+        cluster.kill(1)
+        try cluster.expectWorks(with: ["a", "b"])
+    }
+
+    /// Node 2 cannot tell whether it has lost the entry that only the witness has.
+    @Test(arguments: [false, true]) func waitForWitnessWithNewerLogCanEnd(returnsEmpty: Bool) throws {
+        let cluster = try Self.staggered()
         let last = try #require(cluster[1].storage.entries.last)
         let entry = Entry(index: last.index.next, term: last.term, data: [1])
         cluster[1].storage.submit(StorageWrite(number: 1, entries: [entry]))
         _ = cluster[1].storage.performFirst()
         cluster.start(1)
         cluster.kill(1)
+        cluster.expectWait(of: 2, for: 1)
+        if returnsEmpty {
+            cluster.start(1, from: [1: TestStorage(nil, directory: DirectoryID(rawValue: 9))])
+        } else {
+            #expect(try cluster[2].raft.resume() == [NodeID(1)])
+        }
         try cluster.expectWorks(with: ["a", "b"])
+    }
+
+    @Test func olderWitnessReplacesOneThatFails() throws {
+        let cluster = try TestCluster.pulsing()
+        cluster.isolate(NodeID(1))
+        _ = try cluster[1].raft.propose(Array("lost".utf8), term: cluster[1].raft.term)
+        cluster.run(ticks: 1)
+        cluster.kill(1, 2, 3)
+        cluster.blocked = []
+        cluster.start(1, 2)
+        cluster.kill(1)
+        cluster.start(3)
+        try cluster.expectWorks(with: ["a"])
     }
 
     @Test func resumeEndsWait() throws {
@@ -290,7 +336,7 @@ import Testing
         cluster.start(1)
         cluster.kill(1)
         cluster.expectWait(of: 2, for: 1)
-        try cluster[2].raft.resume()
+        for id: UInt64 in 2...3 { #expect(try cluster[id].raft.resume() == [NodeID(1)]) }
         try cluster.expectWorks(with: ["a"])
     }
 

@@ -82,9 +82,15 @@ extension Cluster {
         // The last messages of the failed voters are lost.
         self.wait(self.timeout)
         self.network.heal()
-        for host in (leavers + [restored]).shuffled(using: &self.random) {
+        // A voter with the writes must protect them even if it has saved no sighting of them, or fails again at once.
+        let visitors: [Host] = self.random.once(in: 3) ? Array(others.dropFirst()) : []
+        for host in (leavers + [restored] + visitors).shuffled(using: &self.random) {
             self.release(host)
             self.wait(self.random.time(in: .zero...self.timeout))
+        }
+        if !visitors.isEmpty {
+            for host in visitors where self.random.once(in: 2) { self.hold(host, power: true) }
+            return self.wait(self.timeout * 10)
         }
         self.wait("no node names the absent voter") {
             let awaited: [NodeID] = restored.node?.raft.awaitedVoters ?? []
