@@ -5,7 +5,7 @@ import itertools
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar, overload
@@ -72,6 +72,9 @@ class Connection:
         self._call: object = None
         # Whether that call may run its function again.
         self._is_repeatable = False
+        # The iterators that executemany() has read in that call, each with its run. An iterator need not be hashable or
+        # allow weak references, so a key has its ID, and the value keeps that ID from being used again.
+        self._iterators: dict[tuple[int, int], tuple[object, object]] = {}
         # The number of `with` blocks that have begun and not ended.
         self._block_count = 0
         # The batch of the running function in optimistic().
@@ -338,6 +341,8 @@ class Connection:
             finally:
                 # This comes before any call, because a signal handler can raise an exception after each call.
                 self._run, self._open_errors, self._writes = outer_run, outer_errors, outer_writes
+                if not outer_run:
+                    self._iterators = {}
                 _calls.reset(token)
                 # The traceback refers to these frames, and a cycle would keep a dropped connection open.
                 failures.clear()
@@ -401,6 +406,19 @@ class Connection:
             return self._client.can_batch_rows()
 
     # The rest is for cursors, which hold the lock.
+
+    def _iterate(self, items: Iterable[T]) -> Iterator[T]:
+        """Refuses an iterator that an earlier run of a repeatable function has passed to executemany()."""
+        iterator = iter(items)
+        if self._run and self._is_repeatable and type(items) not in (list, tuple):
+            # A cursor starts over with each statement.
+            key = id(iterator), iterator._statement_count if isinstance(iterator, Cursor) else 0
+            run, _ = self._iterators.setdefault(key, (self._run, iterator))
+            if run is not self._run:
+                raise ProgrammingError(
+                    "the function has had to start over, but an earlier run has read this iterator; pass a list to "
+                    "executemany(), create the iterator and its source in the function, or set repeatable=False")
+        return iterator
 
     def _put_back(self, statement: Statement) -> None:
         statements = self._statements

@@ -61,6 +61,8 @@ class Cursor:
     rowcount: int = -1
 
     _is_in_executemany = False
+    # Tells the results of this cursor apart.
+    _statement_count = 0
     # The rows that have arrived, with the next one last.
     _rows: list[tuple[Any, ...]]
     # A query whose rows do not fit into one fetch. Dropping it cancels it. That runs no Python code, because Python
@@ -114,7 +116,7 @@ class Cursor:
             total, has_run, has_committed = 0, False, False
             try:
                 self._is_in_executemany = True
-                items = iter(parameters)
+                items = connection._iterate(parameters)
                 connection._begin_for(statement.verb)
                 for changes in self._run_each(statement, items, may_read_ahead=type(parameters) in (list, tuple)):
                     total += changes
@@ -207,6 +209,7 @@ class Cursor:
     def _clear(self) -> None:
         self._check_open()
         self.connection._check_caller()
+        self._statement_count += 1
         self._rows, self._remainder, self.description, self.rowcount = [], None, None, -1
         self._has_given_row = self._has_lost_rows = self.connection._is_interrupted = False
 
