@@ -290,8 +290,6 @@ def test_retries_in_go(dqlite):
 
 def test_other_languages(dqlite, python):
     with running(dqlite, *CALM) as cluster:
-        print("pool.py")
-        expect(run(python, example("pool.py", cluster)), "hello\n")
         print("notes.go")
         build_go("notes", example("notes.go", cluster))
         expect(run("./notes"), "hello\n")

@@ -1,7 +1,7 @@
 """Kills, transfers, or cuts off the leader before each request of the function `sell` in docs/clients.md.
 
-Further programs take the number of their sale from an earlier rowid, an earlier count, or an iterator, or are
-optimistic.
+That page has it in C and Go, and this file in Python. Further programs take the number of their sale from an earlier
+rowid, an earlier count, or an iterator, or are optimistic.
 
 Usage: guide.py DQLITE [--full] [c=PREFIX] [go=go] [python=INTERPRETER]
 
@@ -43,6 +43,24 @@ int main(int argc, char **argv) {
     if (!status) puts("ready"), fflush(stdout), getchar(), status = sell(client, &sale);
     return status ? puts(dqlite_client_error_message(client)) : printf("%%d\n", (int)sale.stock_left) < 0;
 }
+"""
+
+SELL_IN_PYTHON = """
+import dqlite
+
+class SoldOut(Exception):
+    pass
+
+def sell(connection: dqlite.Connection, number: int, item: int) -> int:
+    def try_sale(transaction: dqlite.Connection) -> int:
+        (stock,) = transaction.execute("SELECT stock FROM item WHERE id = ?", [item]).fetchone()
+        if stock == 0:
+            raise SoldOut
+        transaction.execute("UPDATE item SET stock = ? WHERE id = ?", [stock - 1, item])
+        transaction.execute("INSERT INTO sale (number, item) VALUES (?, ?)", [number, item])
+        return stock - 1
+
+    return connection.write(try_sale, repeatable=True)
 """
 
 MAIN_IN_PYTHON = """
@@ -191,7 +209,7 @@ def with_counts(*command):
 def build(language, tool):
     """Returns the commands of a language's programs, by their names."""
     if language == "python":
-        pathlib.Path("sell.py").write_text(example("sell.py") + MAIN_IN_PYTHON)
+        pathlib.Path("sell.py").write_text(SELL_IN_PYTHON + MAIN_IN_PYTHON)
         return {
             "python": [tool, "sell.py"], "iterator": [tool, "-c", ITERATOR_IN_PYTHON + MAIN_IN_PYTHON],
             "python-optimistic": [tool, "-c", OPTIMISTIC_IN_PYTHON + MAIN_IN_PYTHON],
