@@ -288,7 +288,17 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     }
 
     /// Returns the same error with another outcome.
-    package func with(outcome: Outcome) -> DqliteError { self.changed { $0.outcome = outcome } }
+    package func with(outcome: Outcome) -> DqliteError {
+        guard outcome != self.outcome else { return self }
+        return self.changed { content in
+            content.outcome = outcome
+            guard let server = content.server else { return }
+            content.server?.message = outcome.stated(in: server.message)
+            content.message = content.message.map(outcome.stated)
+            content.reason = content.reason.map(outcome.stated)
+        }
+    }
+
     func with(failedStatement: Int) -> DqliteError { self.changed { $0.failedStatement = failedStatement } }
     func with(end: StatementEnd) -> DqliteError { self.changed { $0.end = end } }
     func with(database: String) -> DqliteError { self.changed { $0.database = database } }

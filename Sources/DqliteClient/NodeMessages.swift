@@ -51,6 +51,18 @@ extension DqliteError.ServerInfo {
     }
 }
 
+extension DqliteError.Outcome {
+    /// Returns a node's message with this outcome instead of the one that the node knew of.
+    func stated(in message: String) -> String {
+        let (doubt, denial): (String, String) = ("the write may or may not be committed", "nothing was committed")
+        switch self {
+        case .notCommitted: return message.replacing(doubt, with: denial)
+        case .unknown: return message.replacing(denial, with: doubt)
+        case .committed: return message
+        }
+    }
+}
+
 extension FailureResponse {
     /// Moves the outcome from the message to its field, which the dqlite encoding lacks.
     var withOutcomeOfMessage: FailureResponse {

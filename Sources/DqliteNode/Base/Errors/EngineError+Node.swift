@@ -24,7 +24,7 @@ extension EngineError {
     static var leadershipLost: EngineError {
         EngineError(
             code: FailureCode.leadershipLost,
-            message: "leadership lost: the change may or may not be committed; ask the new leader",
+            message: "leadership lost: the write may or may not be committed; ask the new leader",
             outcome: .unknown)
     }
     static var isReceiving: EngineError {
