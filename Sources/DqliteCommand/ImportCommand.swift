@@ -71,7 +71,6 @@ struct ImportCommand: AsyncParsableCommand {
         let databases: [(name: String, path: String)] =
             try self.all.map { try BackupFolder.databases(in: $0).map { (Self.reference(toFile: $0.name), $0.path) } }
             ?? [(self.name ?? "", self.file ?? "")]
-        if let file { try DirectorySalvage.checkIsNotNeeded(for: file) }
         do {
             try await cancelingOnSignals { [self] in
                 if let directory = self.dataDir { return try await self.createNode(in: directory, with: databases) }

@@ -75,6 +75,7 @@ private final class ImportedFile: Sendable {
     private let status: FileStatus
 
     init(_ path: String) throws(DqliteError) {
+        if let obstacle = Files.obstacle(toImporting: path) { throw Self.failure(path, obstacle) }
         do {
             self.file = try OpenFile(path, .noWait)
             self.status = try FileStatus(of: self.file)

@@ -34,18 +34,14 @@ import Testing
         }
     }
 
-    @Test func importRefusesTheFileOfANodeOnlyIfItMayLackChanges() async throws {
+    @Test func importRefusesTheFileOfANode() async throws {
         try await withTemporaryDirectoryAsync { path in
-            func importFile(of directory: String, _ target: String...) async throws -> (Int32, String) {
-                let result = try await Tool.run(["import"] + target + ["copy", "\(path)/\(directory)/databases/shop"])
-                return (result.status, result.errors)
-            }
             try await Tool.withNode(in: path) { _ = try await self.sql(Self.table, in: "shop", on: $0) }
-            #expect(try await importFile(of: "node", "--data-dir", path + "/whole") == (0, ""))
             try await Tool.withNode(in: path) { node in
                 _ = try await self.sql("INSERT INTO t VALUES (4712)", in: "shop", on: node)
-                let (status, errors) = try await importFile(of: "node", "--members", "\(node.address)")
-                #expect(status == 1 && errors.contains("dqlite backup"), "\(errors)")
+                let file: String = path + "/node/databases/shop"
+                let result = try await Tool.run(["import", "--members", "\(node.address)", "copy", file])
+                #expect(result.status == 1 && result.errors.contains("dqlite backup"), "\(result)")
             }
         }
         try await StoppedNode.with(imported: Self.table, logged: ["INSERT INTO t VALUES (4712)"]) { node in

@@ -26,20 +26,6 @@ package final class DataDirectory: Sendable {
     /// The directory of the log files.
     var log: String { self.path + "/log" }
 
-    /// Returns the data directory that contains a path, or `nil` if none does. The path need not exist.
-    static func enclosing(_ path: String) -> String? {
-        var folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
-        guard let resolved = try? Files.resolved(folder) else {
-            return folder == "./" ? nil : self.enclosing(String(folder.dropLast()))
-        }
-        folder = resolved
-        while let slash = folder.lastIndex(of: "/") {
-            if ["lock", "identity", "databases"].allSatisfy({ Files.isReachable("\(folder)/\($0)") }) { return folder }
-            folder = String(folder[..<slash])
-        }
-        return nil
-    }
-
     /// Locks the directory, and creates it if it is missing.
     init(path: String, sync: (String) throws -> Void = Files.syncDirectory) throws(DqliteNodeError) {
         do { try Files.ensureDirectory(path) } catch {

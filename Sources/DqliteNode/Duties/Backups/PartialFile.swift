@@ -110,7 +110,7 @@ package final class PartialFile: Sendable {
 
     /// Throws an error if a path is in the data directory of a node, which would take the file for damage.
     package static func checkIsOutsideOfData(_ path: String) throws(DqliteNodeError) {
-        guard let directory = DataDirectory.enclosing(path) else { return }
+        guard let directory = Files.dataDirectory(enclosing: path) else { return }
         throw DqliteNodeError(
             .backup,
             "cannot write \(path): it is in the data directory \(directory); write it elsewhere, and use "

@@ -55,33 +55,12 @@ package struct DirectorySalvage {
                     "\(data.logPath) lacks entries; if they have created a database without a file, it is missing")
             }
             for key in data.databases {
-                try self.save(StoredDatabase(key, in: data), in: position == 0 ? output : output + "/damaged")
+                try self.save(
+                    StoredDatabase(key, in: data), in: position == 0 ? output : output + "/" + BackupFolder.damaged)
             }
         }
         for (folder, names) in self.saved { try BackupFolder.writeList(of: names, in: folder, file: Self.fileName) }
         try Files.remove(mark)
-    }
-
-    /// Throws an error if a file is a database of a node whose log may have later changes, so that only a backup or a
-    /// salvage has all its rows. Blocks on disk I/O.
-    package static func checkIsNotNeeded(for file: String) throws(DqliteNodeError) {
-        guard let resolved = try? Files.resolved(file), let path = DataDirectory.enclosing(resolved),
-            let name = resolved.split(separator: "/").last, resolved == "\(path)/databases/\(name)"
-        else { return }
-        let problem: String
-        do {
-            let directory = try DataDirectory(reading: path)
-            defer { withExtendedLifetime(directory) {} }
-            // Without a readable log, the file is the best that is left.
-            guard let data = try? StoredData(in: directory, work: WorkProgress()) else { return }
-            let key = DatabaseKey(String(name))
-            guard data.changes[key]?.last?.index ?? .zero > data.checkpoints[key]?.done ?? .zero else { return }
-            problem = "its node's log has later changes; run \"dqlite salvage\" on \(path)"
-        } catch {
-            guard error.code == .locked else { return }
-            problem = "its node is running, and may have later changes in its log; run \"dqlite backup\""
-        }
-        throw DqliteNodeError(.dataDirectory, "cannot import \(file): \(problem), and import the result")
     }
 
     /// Returns the current data, and the data that the node has moved aside, as far as they contain databases.
@@ -187,7 +166,7 @@ package struct DirectorySalvage {
             if !isComplete { return self.lose("\(name): nothing is saved, because the log lacks its entries") }
             return self.report("\(name): the database is deleted or empty")
         }
-        let folder = plan.suspicion == nil ? output : output + "/unverified"
+        let folder = plan.suspicion == nil ? output : output + "/" + BackupFolder.unverified
         for path in [output, folder] where try !Files.exists(path) { try Files.makeDirectory(path) }
         let (copy, rebuilt) = (folder + "/pages.partial", folder + "/rows.partial")
         let path: String = folder + "/" + Self.fileName(of: name)

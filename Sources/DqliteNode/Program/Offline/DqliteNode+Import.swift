@@ -192,6 +192,9 @@ private struct DatabaseImport {
 
     private func copy(_ position: Int, to path: String) throws -> Copy {
         let (name, file) = self.databases[position]
+        if let obstacle = Files.obstacle(toImporting: file) {
+            throw DqliteNodeError(.dataDirectory, "cannot import \(file): \(obstacle)")
+        }
         let subject = self.databases.count > 1 ? "database \(position + 1) of \(self.databases.count)" : "the database"
         // SQLite reports no progress, but it creates the copy only after the check.
         self.work.follow { [total = Files.size(of: file) ?? 0] in

@@ -1,4 +1,5 @@
 import DqliteEngine
+import DqliteFiles
 import DqliteProtocol
 import DqliteRaft
 import Logging
@@ -136,7 +137,7 @@ struct BackupKeeper: Sendable {
         ]
         self.member.logger.info("The leader stores a continuous backup", metadata: metadata)
         guard settings.storage == nil, case .directory(let path)? = settings.location.flatMap(BackupLocation.init),
-            DataDirectory.enclosing(path + "/") != nil
+            Files.dataDirectory(enclosing: path + "/") != nil
         else { return }
         self.member.logger.warning(
             "The continuous backup is inside a data directory, and would be lost with it", metadata: metadata)
