@@ -179,6 +179,20 @@ struct SalvageTests {
         }
     }
 
+    @Test(arguments: ["unverified", "damaged"]) func importOmitsNothingThatIsSetAside(_ name: String) async throws {
+        try await StoppedNode.with(logged: [VerificationTests.table]) { node in
+            _ = try node.salvage()
+            let (output, files): (String, FileManager) = (node.path + "/output", .default)
+            try files.createDirectory(atPath: "\(output)/\(name)", withIntermediateDirectories: false)
+            #expect(try BackupFolder.databases(in: output).count == 1)
+            try files.copyItem(atPath: output + "/test.db", toPath: "\(output)/\(name)/other.db")
+            let error = #expect(throws: DqliteNodeError.self) { try BackupFolder.databases(in: output) }
+            #expect(error?.description.contains("\(output)/\(name)") == true)
+            try files.moveItem(atPath: "\(output)/\(name)", toPath: node.path + "/checked")
+            #expect(try BackupFolder.databases(in: output).count == 1)
+        }
+    }
+
     @Test(arguments: RecordedCluster.releases, ["single-stopped", "single-killed"])
     func releasedDirectoriesAreSaved(release: String, name: String) async throws {
         try await RecordedCluster.with(release, name) { cluster in

@@ -7,6 +7,10 @@ import DqliteFiles
 /// work, because some network file systems do not share their locks.
 package struct BackupFolder: Sendable {
     static let list = "databases.txt"
+    /// The subfolder of a salvage for files with damage that cannot be located.
+    static let unverified = "unverified"
+    /// The subfolder of a salvage for the databases that a repair was replacing.
+    static let damaged = "damaged"
     /// The name of the list while the files in it are being deleted.
     private static let deletionList = "deleting.txt"
 
@@ -92,6 +96,13 @@ package struct BackupFolder: Sendable {
 
     /// Returns the databases of a complete backup, with the paths of their files.
     package static func databases(in folder: String) throws -> [(name: String, path: String)] {
+        for part in [Self.unverified, Self.damaged].map({ folder + "/" + $0 }) {
+            guard (try? Files.names(in: part))?.isEmpty == false else { continue }
+            throw DqliteNodeError(
+                .backup,
+                "the import would omit the databases that \"dqlite salvage\" has set aside in \(part); move that "
+                    + "folder elsewhere, check its files, and import those that you need separately")
+        }
         let list = folder + "/" + Self.list
         guard let bytes = try Files.read(list, maximumSize: 1 << 30) else {
             throw DqliteNodeError(.backup, "\(list) does not exist, so the folder is not a complete backup")
