@@ -32,7 +32,8 @@ extension DqliteDatabase {
 
     /// Returns a live query that also runs when `interval` has passed since its last run, even without a commit.
     ///
-    /// Use this if the result depends on the time, as for jobs that are due later. The interval must be positive.
+    /// Use this if the closure reads a clock in Swift. For a query that gets the time in SQL, the interval replaces the
+    /// default of one second. It must be positive.
     public func observe<Value>(
         refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults, file: String = #fileID,
         line: Int = #line, _ body: @escaping @Sendable (DqliteSnapshot) async throws -> Value

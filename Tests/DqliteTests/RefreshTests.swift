@@ -56,6 +56,38 @@ struct RefreshTests {
         #expect(times[1] - times[0] > .milliseconds(900))
     }
 
+    @Test(arguments: [false, true]) func queryThatReadsTheTimeNeedsNoInterval(isClosure: Bool) async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: Self.migrations) { _, client throws in
+            try await client.execute("CREATE VIEW due AS SELECT id FROM job WHERE due <= unixepoch()")
+            try await client.execute("INSERT INTO job (text, due) VALUES ('', unixepoch() + 3)")
+            let query: DqliteQuery = "SELECT id FROM due"
+            let live: DqliteObservation<[DqliteRow]> =
+                isClosure ? client.observe { try await $0.query(query).collect() } : client.observe(query)
+            var results: DqliteObservation<[DqliteRow]>.AsyncIterator = live.makeAsyncIterator()
+            for expected in 0...1 { #expect(try await results.next()?.count == expected) }
+        }
+    }
+
+    @Test func timeWakesNeitherOtherQueriesNorThoseWithAnInterval() async throws {
+        try await DqliteTestCluster.with(nodes: 1, migrations: Self.migrations) { _, client throws in
+            let runs: Atomic<Int> = Atomic(0)
+            let count: @Sendable (DqliteSnapshot, DqliteQuery) async throws -> Int = { snapshot, query in
+                runs.add(1, ordering: .relaxed)
+                return try await snapshot.value(query)
+            }
+            let idle: [DqliteObservation<Int>] = [
+                client.observe { try await count($0, "SELECT count(*) FROM job") },
+                client.observe(refreshingEvery: .seconds(3600)) { try await count($0, "SELECT unixepoch()") },
+            ]
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for live in idle { group.addTask { for try await _ in live {} } }
+                for try await _ in client.observe("SELECT unixepoch()").prefix(4) {}
+                group.cancelAll()
+            }
+            #expect(runs.load(ordering: .relaxed) == 2)
+        }
+    }
+
     @Test func refreshYieldsOnlyNewResultsAndLeavesNoSessions() async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: Self.migrations) { _, client throws in
             let runs: Atomic<Int> = Atomic(0)

@@ -342,6 +342,9 @@ int64_t rp_system_time(void);
 /// Sets the time that statements see on the calling thread, in milliseconds since 1970. With 0, they see the clock.
 void rp_fix_time(int64_t milliseconds);
 
+/// Returns how often statements have asked for the time on the calling thread.
+uint64_t rp_clock_reads(void);
+
 // MARK: Overlay and batches
 
 /// Creates an overlay on the current committed view. First apply all entries up to and including the first entry of the

@@ -7,6 +7,8 @@
 /// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
 /// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
 ///
+/// A query for which SQLite reads the current time, as in `due <= unixepoch()`, also runs each second.
+///
 /// A result can equal the last one if the client has written while the loop was handling that one. For example, if the
 /// loop deletes a job from a queue table, and an identical job is then inserted, the loop must see the new job although
 /// the rows look the same.
@@ -100,7 +102,8 @@ extension DqliteClient {
 
     /// Returns a live query that also runs when `interval` has passed since its last run, even without a commit.
     ///
-    /// Use this if the result depends on the time, as for jobs that are due later. The interval must be positive.
+    /// Use this if the closure reads a clock in Swift. For a query that gets the time in SQL, the interval replaces the
+    /// default of one second. It must be positive.
     public func observe<Value>(
         refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults, file: String = #fileID,
         line: Int = #line, _ body: @escaping @Sendable (DqliteSnapshot) async throws -> Value

@@ -58,6 +58,7 @@ final class Observer<Value> {
 
     private var client: DqliteClient { self.observation.client }
     private var database: String { self.client.configuration.database }
+    private var hasOwnTimer: Bool { self.observation.refreshInterval != nil || !self.comparesRows }
     private var writes: WriteCounter { self.client.readers.writes }
 
     /// Waits for a result that differs from the last one, or whose rows the loop has to handle again.
@@ -221,6 +222,8 @@ final class Observer<Value> {
         let value = try result.get()
         options.context.awaitsChange = true
         options.context.wantsDigest = false
+        // Otherwise, the node would run a query that reads the time each second, whatever the interval.
+        if self.hasOwnTimer { options.readConsistency = .local(maximumLag: .seconds(86_400)) }
         // With `reads`, the node wakes the client only if the rows differ. Leave them out if the program is about to
         // handle rows. It may delete one that another client inserts again, and only the changed pages would show that
         // (rule 53).

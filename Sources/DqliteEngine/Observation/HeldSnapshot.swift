@@ -15,10 +15,14 @@ final class HeldSnapshot: Sendable {
         var start: Instant?
         /// Whether a result can depend on more than the recorded pages.
         var readsEverything = false
+        /// Whether a query has asked SQLite for the current time.
+        var readsTime = false
         /// Why the snapshot was closed before the session ended it.
         var loss: EngineError?
         /// The time of the next alarm, or `nil` if none is set.
         var alarm: Instant?
+        /// When the time ends the session's wait for a change, or `nil` if no alarm is set for that.
+        var endOfWait: Instant?
     }
 
     private let session: UInt64
@@ -95,7 +99,7 @@ final class HeldSnapshot: Sendable {
     func end() -> ChangeWatchers.Pages? {
         let pages = self.release()
         return self.state.withLock { state in
-            defer { state = State(alarm: state.alarm) }
+            defer { state = State(alarm: state.alarm, endOfWait: state.endOfWait) }
             return state.loss != nil ? nil : state.readsEverything ? .all : pages
         }
     }
@@ -124,12 +128,44 @@ final class HeldSnapshot: Sendable {
         return .only(Array(UnsafeBufferPointer(start: reader.readPages, count: Int(count))))
     }
 
+    // MARK: Results that depend on the time
+
+    /// How long such a result counts as current. This is the resolution of `unixepoch()`.
+    private static let timeStep: Duration = .seconds(1)
+
+    func noteReadOfTime() { self.state.withLock { $0.readsTime = true } }
+
+    /// Returns `true` if the time must end the next wait. A client that accepts older results has its own timer.
+    func followsTime(accepting staleness: Duration?) -> Bool {
+        self.state.withLock { $0.readsTime } && (staleness ?? .zero) <= Self.timeStep
+    }
+
+    /// Call this after the wait has begun, so that the alarm of an earlier wait ends it too.
+    func endWaitAfterTimeStep() {
+        let due: Instant = self.database.parts.clock.now + Self.timeStep
+        let needsAlarm: Bool = self.state.withLock { state in
+            defer { state.endOfWait = state.endOfWait ?? due }
+            return state.endOfWait == nil
+        }
+        if needsAlarm { self.database.setAlarm(for: self.session, at: due) }
+    }
+
+    private func endWaitIfDue(now: Instant) {
+        let isDue: Bool = self.state.withLock { state in
+            guard let due = state.endOfWait, due <= now else { return false }
+            state.endOfWait = nil
+            return true
+        }
+        if isDue { self.database.watchers.withLock { $0.endWait(self.session) }?.changed() }
+    }
+
     // MARK: The time limit
 
     private var limit: Duration { self.database.parts.configuration.maximumTransactionDuration }
 
-    /// Closes the snapshot if it is as old as a transaction may become.
+    /// Ends a wait that is due, and closes the snapshot if it is as old as a transaction may become.
     func alarm(now: Instant) {
+        self.endWaitIfDue(now: now)
         let start = self.state.withLock { state in
             if let alarm = state.alarm, alarm <= now { state.alarm = nil }
             return state.start

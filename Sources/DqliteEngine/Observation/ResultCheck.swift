@@ -41,7 +41,7 @@ final class ResultCheck: ResponseSink {
 
     /// Closes the snapshot, and waits for a change of the pages that were read from it.
     func wait() {
-        self.session.awaitChange(self)
+        self.session.awaitChange(self.context, self)
         if let stop = self.state.withLock({ $0.stop }) { self.session.endWait(because: stop) }
     }
 

@@ -106,7 +106,8 @@ package final class EngineSession: Sendable {
         _ kind: RequestKind, revision: UInt8, request: any RequestBytes, context: RequestContext, sink: any ResponseSink
     ) {
         if context.awaitsChange {
-            guard let check = ResultCheck(of: self, request, context, sink) else { return self.awaitChange(sink) }
+            let check = ResultCheck(of: self, request, context, sink)
+            guard let check else { return self.awaitChange(context, sink) }
             self.state.withLock { $0.resultCheck = check }
             return check.wait()
         }
@@ -120,12 +121,14 @@ package final class EngineSession: Sendable {
         }
     }
 
-    /// Closes the held snapshot, and responds when a commit may have changed what was read from it.
-    func awaitChange(_ sink: any ResponseSink) {
+    /// Closes the held snapshot, and responds when a commit or the time may have changed what was read from it.
+    func awaitChange(_ context: RequestContext, _ sink: any ResponseSink) {
+        let followsTime: Bool = self.runner.snapshot.followsTime(accepting: context.staleness)
         guard let pages = self.runner.snapshot.end(),
             self.database.watchers.withLock({ $0.wait(self.number, for: pages, sink) })
         else { return sink.changed() }
         if self.isOver { self.endWait(because: .closing) }
+        if followsTime { self.runner.snapshot.endWaitAfterTimeStep() }
     }
 
     /// Runs the reads of a ``ResultCheck``. The caller may be the thread that applies entries.

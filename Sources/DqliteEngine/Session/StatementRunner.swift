@@ -193,6 +193,7 @@ final class StatementRunner: @unchecked Sendable {
         default: break
         }
         let end: SliceEnd
+        let clockReads: UInt64? = execution.context.holdsSnapshot ? rp_clock_reads() : nil
         self.startMeter()
         do throws(EngineError) {
             if self.stopFlag.isSet { throw self.stopped() }
@@ -204,6 +205,7 @@ final class StatementRunner: @unchecked Sendable {
             end = .finished(.failure(error))
         }
         self.readMeter()
+        if let clockReads, clockReads != rp_clock_reads() { self.snapshot.noteReadOfTime() }
         // Return the reader only now, because its statements were still in use until here.
         if execution.run.view == .overlay {
             self.returnReader()
