@@ -23,7 +23,7 @@ import Testing
         let edits: [(name: String, text: String?, finding: String)] =
             texts.map { ("1_a.sql", $0, "1_a edited") } + [
                 ("2_b.sql", "CREATE TABLE b (id);", "2_b order"), ("1_a.sql", nil, "1_a removed"),
-                ("R__r.sql", "SELECT 2;", ""),
+                ("R__r.sql", "SELECT 2;", "R__r repeatable"),
                 ("2_b/up.sql", "CREATE TABLE b (id);", ""), ("4_d.sql", "CREATE TABLE d (id);", ""),
             ]
         try await MigrationProject.withNode { client in

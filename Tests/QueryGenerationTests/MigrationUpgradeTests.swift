@@ -108,12 +108,22 @@ import Testing
             return try MigrationProject(files.merging(more) { first, _ in first }).migrations()
         }
         let newest = try version(3, ["V2__c.sql": "INSERT INTO run VALUES (0);"])
+        let reverted = try version(1, ["V2__c.sql": "INSERT INTO run VALUES (0);", "V3__d.sql": ""])
         try await MigrationProject.withNode { client in
-            // The old program at the end must not restore its text.
-            for migrations in [try version(1), try version(1), try version(2), newest, try version(2), newest] {
+            for _ in 0..<2 { try await client.migrate(version(1)) }
+            // Without a numbered migration, nothing shows which of the two texts is newer.
+            let error = await #expect(throws: DqliteError.self) { try await client.migrate(version(2)) }
+            #expect(error?.code == .invalidMigration && error?.message?.contains("add a numbered migration") == true)
+            // A text that has failed needs no further number.
+            let faulty = DqliteMigrations(
+                newest.migrations.dropLast() + [DqliteMigration("R__b", schedule: .whenChanged, sql: "wrong")])
+            let failure = await #expect(throws: DqliteError.self) { try await client.migrate(faulty) }
+            #expect(failure?.code == .sqlite)
+            // An old program does not restore its text, but a new one can.
+            for migrations in [newest, try version(1), newest, reverted, newest] {
                 try await client.migrate(migrations)
             }
-            #expect(try await client.values("SELECT number FROM run", as: Int.self).collect() == [1, 2, 0, 3])
+            #expect(try await client.values("SELECT number FROM run", as: Int.self).collect() == [1, 0, 3, 1])
         }
     }
 }

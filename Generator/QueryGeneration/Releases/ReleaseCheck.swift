@@ -122,6 +122,16 @@ struct ReleaseCheck {
                 self.report(Finding(.order, "", "\(migration.name) comes before the deployed \(next.name)"))
             }
         }
+        let names: Set<String> = Set(self.deployed.migrations.map(\.name))
+        if !new.contains(where: { $0.schedule == .inOrder && !names.contains($0.name) }) {
+            for migration in new where migration.schedule == .whenChanged {
+                guard let old = self.deployed.migrations.first(where: { $0.name == migration.name }),
+                    !Self.isUnchanged(old, migration)
+                else { continue }
+                self.place = (migration.name, migration.source)
+                self.report(Finding(.repeatable, "", "only the repeatable migration \(old.name) has changed"))
+            }
+        }
         return self.keys.count == count
     }
 

@@ -60,7 +60,6 @@ extension DqliteClient {
             let progress = MigrationProgress(of: database, on: self.board.eventLoop, logger: self.logger)
             defer { progress.end() }
             while let step = try await self.runNextStep(of: &plan, &attempts, endingBy: end, progress) {
-                plan.finished(step)
                 if timeout == nil { attempts = try self.begin(waiting) }
                 for migration in step.kind == .record ? step.migrations.suffix(1) : step.migrations[...] {
                     let names: Logger.Metadata = ["dqlite.database": "\(database)", "name": "\(migration.name)"]
@@ -89,7 +88,11 @@ extension DqliteClient {
         // After an error, the step reads the history again, and reports it.
         guard let history = try? await MigrationHistory(of: self.onLeader, options: self.options(until: deadline))
         else { return true }
-        return try plan.next(after: history) != nil
+        do throws(DqliteError) { return try plan.next(after: history) != nil } catch {
+            // Another program may have migrated between the two queries for the history.
+            guard plan.changed(since: history).isEmpty else { return true }
+            throw error
+        }
     }
 
     /// Runs the next step and returns it, or returns `nil` if there is none.
@@ -207,6 +210,9 @@ extension DqliteClient {
                     if step.kind != .record {
                         try await self.checkCanReindex(migration, on: session.leader)
                         try await self.apply(migration, in: transaction, until: end)
+                    }
+                    for name in migration.schedule == .inOrder ? plan.changed(since: history) : [] {
+                        try await transaction.execute("DELETE FROM dqlite_migration_unordered WHERE name = \(name)")
                     }
                     for query in history.record(migration) { try await transaction.execute(query) }
                     progress.begin(migration.name, "Replicating a migration")

@@ -24,8 +24,8 @@ public struct DqliteMigration: Hashable, Sendable {
         /// Its SQL must also work after the later migrations. If you have reverted a migration that some tenants had
         /// applied, restore its file, and do the same. Then undo its effect with a new migration.
         public static let whenMissing = Schedule(value: .whenMissing)
-        /// Whenever its checksum differs from the recorded one, unless the database has more migrations than
-        /// the program.
+        /// Once, and again whenever its checksum changes. Each change needs a new migration with ``inOrder``, which
+        /// can be empty, and shows which text is newer. An older program then does not restore its own text.
         public static let whenChanged = Schedule(value: .whenChanged)
     }
 

@@ -18,9 +18,6 @@ struct MigrationPlan {
     private let migrations: [DqliteMigration]
     /// The migrations that an imported database already has.
     private var imported: [DqliteMigration] = []
-    /// The migrations that this call has applied. Two programs with different texts for a migration would otherwise
-    /// apply their texts alternately, forever.
-    private var finished: Set<String> = []
     /// This is `nil` unless this call has found a new database, and no group has failed.
     private(set) var groups: MigrationGroups?
     private var mayGroup = true
@@ -46,8 +43,6 @@ struct MigrationPlan {
         self.imported = Array(self.migrations[...last])
     }
 
-    mutating func finished(_ step: Step) { self.finished.formUnion(step.migrations.map(\.name)) }
-
     /// Lets migrations share transactions if the database is new.
     mutating func allowGroups(after history: MigrationHistory) {
         guard exchange(&self.mayGroup, with: false), history.isNew, self.migrations.count > 1 else { return }
@@ -71,8 +66,7 @@ struct MigrationPlan {
         var steps: [Step] = []
         for migration in self.migrations {
             if migration.schedule == .whenChanged, !orderedNames.contains(migration.name) {
-                guard history.unordered[migration.name] != migration.checksum, !self.finished.contains(migration.name)
-                else { continue }
+                guard history.unordered[migration.name] != migration.checksum else { continue }
                 steps.append(Step(kind: .apply, migrations: [migration]))
             } else if let checksum = history.unordered[migration.name] {
                 try Self.check(migration, checksum)
@@ -93,8 +87,24 @@ struct MigrationPlan {
             }
         }
         // A newer program has migrated the database, so do not restore older texts.
-        if !rest.isEmpty { steps.removeAll { $0.migrations[0].schedule == .whenChanged } }
+        guard rest.isEmpty else { return steps.filter { $0.migrations[0].schedule != .whenChanged } }
+        // Only a further migration in order shows that this program is newer than the one with the recorded text.
+        guard let changed = self.changed(since: history).first else { return steps }
+        guard steps.contains(where: { $0.migrations[0].schedule == .inOrder }) else {
+            throw DqliteError(
+                .invalidMigration,
+                reason: "the database has another text of the repeatable migration \(changed), which may be newer; "
+                    + "add a numbered migration, which can be empty, with each change")
+        }
         return steps
+    }
+
+    /// Returns the names of the repeatable migrations that the database has with another text. The transaction of a
+    /// migration in order deletes their records, so that they run afterward, even if the program restarts in between.
+    func changed(since history: MigrationHistory) -> [String] {
+        self.migrations.filter {
+            $0.schedule == .whenChanged && (history.unordered[$0.name] ?? $0.checksum) != $0.checksum
+        }.map(\.name)
     }
 
     private static func check(_ migration: DqliteMigration, _ checksum: String) throws(DqliteError) {
