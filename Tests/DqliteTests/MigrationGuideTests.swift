@@ -133,16 +133,46 @@ private enum Migrations {
         }
     }
 
-    @Test func schemaCheckFindsAWrongName() async throws {
+    @Test func nameThatIsTooLateIsRefused() async throws {
+        let steps: [(sql: String, missing: String)] = [
+            ("ALTER TABLE book ADD COLUMN year INTEGER", "column book.year"),
+            ("CREATE TABLE IF NOT EXISTS main.'tag' (id INTEGER PRIMARY KEY AUTOINCREMENT)", "table tag"),
+            ("CREATE UNIQUE INDEX/**/[by year] ON book (year)", "index by year"),
+            ("CREATE VIEW titles AS SELECT title FROM book", "view titles"),
+            ("CREATE TRIGGER mark AFTER INSERT ON book BEGIN INSERT INTO tag VALUES (NULL); END", "trigger mark"),
+            ("CREATE VIRTUAL TABLE search USING fts5(title)", "table search"),
+            (
+                """
+                CREATE TEMP TABLE kept AS SELECT * FROM book; CREATE TABLE new (title TEXT NOT NULL, year INTEGER);
+                INSERT INTO new SELECT * FROM kept; DROP TABLE kept; DROP VIEW titles; DROP TABLE book;
+                ALTER TABLE new RENAME TO book
+                """, "column book.title"
+            ),
+        ]
         try await Self.withClient { client in
             try await client.execute(DqliteQuery(unsafeSQL: Self.imported))
-            try await client.migrate(Migrations.all.assumingApplied(through: "0002_add_year"))
-            let error = await #expect(throws: DqliteError.self) {
-                try await client.verifySchema(Migrations.all.schema)
-                // the database differs from the schema of this program: column book.year is missing
+            var migrations = DqliteMigrations([Migrations.all.migrations[0]])
+            for (sql, missing) in steps {
+                migrations.migrations.append(DqliteMigration(missing, sql: sql))
+                let assumed: DqliteMigrations = migrations.assumingApplied(through: missing)
+                let error = await #expect(throws: DqliteError.self) { try await client.migrate(assumed) }
+                #expect(error?.code == .invalidMigration && error?.message?.contains(missing + " is ") == true)
+                try await client.write { _ = try await $0.execute(DqliteQuery(unsafeSQL: sql)) }
             }
-            #expect(
-                error?.message == "the database differs from the schema of this program: column book.year is missing")
+            // The database may have more than the migrations create.
+            try await client.execute("CREATE TABLE flyway_schema_history (version)")
+            try await client.migrate(migrations.assumingApplied(through: "column book.title"))
+            #expect(try await client.value("SELECT count(*) FROM dqlite_migration", as: Int.self) == steps.count + 1)
+            #expect(try await client.values("SELECT title FROM book", as: String.self).collect() == ["imported"])
+        }
+    }
+
+    @Test func assumedMigrationMayNeedATableOfTheProgram() async throws {
+        try await Self.withClient { client in
+            try await client.execute(DqliteQuery(unsafeSQL: Self.imported + "; ALTER TABLE book ADD year INTEGER"))
+            let migrations = DqliteMigrations([Migrations.all.migrations[1]])
+            try await client.migrate(migrations.assumingApplied(through: "0002_add_year"))
+            try await client.migrate(migrations)
         }
     }
 

@@ -205,6 +205,7 @@ extension DqliteClient {
                     progress.begin(group[0].name, "Replicating a migration")
                     return MigrationPlan.Step(kind: .apply, migrations: group)
                 }
+                if step.kind == .record { try await self.checkHas(step.migrations, in: transaction, until: end) }
                 for migration in step.migrations {
                     progress.begin(migration.name, "Applying a migration")
                     if step.kind != .record {
@@ -227,6 +228,21 @@ extension DqliteClient {
             self.note(error, session.leader)
             return MigrationPlan.Step(kind: .apply, migrations: [])
         }
+    }
+
+    /// Throws if an imported database lacks something that its assumed migrations create.
+    private func checkHas(
+        _ migrations: [DqliteMigration], in transaction: DqliteTransaction, until deadline: NIODeadline
+    ) async throws(DqliteError) {
+        let differences: [String]? = try await AssumedMigrations.differences(of: migrations, in: transaction) {
+            self.options(until: deadline)
+        }
+        guard let differences, !differences.isEmpty else { return }
+        throw DqliteError(
+            .invalidMigration,
+            reason: "the database lacks changes of the migrations through \(migrations[migrations.count - 1].name): "
+                + differences.joined(separator: "; ")
+                + "; pass an earlier name to assumingApplied(through:), or make these changes in the database")
     }
 
     private func apply(

@@ -128,8 +128,11 @@ public struct DqliteMigrations: Hashable, Sendable {
     /// try await client.migrate(Migrations.all.assumingApplied(through: "0007_add_tags"))
     /// ```
     ///
+    /// Before it records them, `migrate` checks that the database has the tables, columns, indexes, views, and triggers
+    /// that they create in an empty one. It cannot check changes of rows, or migrations that fail in an empty database.
+    ///
     /// - Parameter name: The name of the last migration that the other tool has applied. If no migration has this name,
-    ///   `migrate` throws ``DqliteError/Code-swift.struct/invalidMigration``.
+    ///   or the check fails, `migrate` throws ``DqliteError/Code-swift.struct/invalidMigration``.
     public func assumingApplied(through name: String) -> DqliteMigrations {
         var migrations = self
         migrations.lastImported = name

@@ -14,14 +14,21 @@ extension DqliteQueryable {
     public func verifySchema(
         _ schema: DqliteSchema, options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
-        let query = DqliteQuery(unsafeSQL: SchemaRow.sql, isReadOnly: true)
-        let rows = try await self.records(query, as: SchemaRow.self, options: options, file: file, line: line).collect()
-        let differences = schema.differences(in: DqliteSchema(rows: rows))
+        let differences = schema.differences(in: try await self.schema(of: "main", options, file: file, line: line))
         guard !differences.isEmpty else { return }
         throw DqliteError(
             .schemaMismatch,
             reason: "the database differs from the schema of this program: \(differences.joined(separator: "; "))",
             file: file, line: line)
+    }
+
+    /// Reads the tables of `main` or `temp`.
+    func schema(
+        of name: String, _ options: DqliteCallOptions, file: String = #fileID, line: Int = #line
+    ) async throws(DqliteError) -> DqliteSchema {
+        let query = DqliteQuery(unsafeSQL: SchemaRow.sql(for: name), isReadOnly: true)
+        let rows = try await self.records(query, as: SchemaRow.self, options: options, file: file, line: line).collect()
+        return DqliteSchema(rows: rows)
     }
 }
 
@@ -29,16 +36,19 @@ extension DqliteQueryable {
 private struct SchemaRow: DqliteRecord {
     /// The query that returns the rows. It excludes virtual tables, which have no root page, because SQLite cannot
     /// connect a full-text table while the query reads its columns.
-    static let sql = """
+    static func sql(for schema: String) -> String {
+        """
         SELECT t.name, NULL, NULL, c.cid, c.name, c.type, c."notnull", c.pk
-        FROM sqlite_schema t JOIN pragma_table_xinfo(t.name, 'main') c
+        FROM \(schema).sqlite_schema t JOIN pragma_table_xinfo(t.name, '\(schema)') c
         WHERE t.type = 'table' AND t.rootpage > 0
         UNION ALL
         SELECT t.name, i.name, i.origin, c.seqno, c.name, '', i."unique", 0
-        FROM sqlite_schema t JOIN pragma_index_list(t.name, 'main') i JOIN pragma_index_info(i.name, 'main') c
+        FROM \(schema).sqlite_schema t JOIN pragma_index_list(t.name, '\(schema)') i
+            JOIN pragma_index_info(i.name, '\(schema)') c
         WHERE t.type = 'table' AND t.rootpage > 0
         ORDER BY 1, 2, 4
         """
+    }
 
     var table: String
     var index: String?
