@@ -97,7 +97,7 @@ extension Raft {
             isVoter = isVoter || self.configuration.isVoter(sender, in: result.directory)
         case .appendEntriesResult, .installSnapshot, .timeoutNow: return
         }
-        if message.report.pulse == nil { self.needsWitness = false }
+        if isVoter, message.report.pulse == nil { self.needsWitness = false }
         guard self.isInDoubt else { return self.endDoubt() }
         if let log, let pulse = message.report.pulse, pulse + 1 >= self.durablePulse, self.lostState == nil,
             self.rollCall.witnessLog.map({ log < $0 }) ?? true

@@ -216,6 +216,20 @@ import Testing
         try cluster.expectWorks(with: ["a"])
     }
 
+    @Test func spareOfOlderReleaseIsNoWitness() throws {
+        let cluster = try TestCluster.pulsing()
+        cluster.add(NodeID(4), TestStorage(nil))
+        cluster[4].isOld = true
+        try cluster[1].raft.proposeConfiguration(.add(NodeID(4), address: "node-4"), term: cluster[1].raft.term)
+        cluster.pass(seconds: 2)
+        cluster.stop(3)
+        let copy = cluster[2].storage.copy()
+        try cluster.write("b")
+        cluster.kill(1, 2)
+        cluster.start(2, 3, from: [2: copy])
+        cluster.expectWait(of: 2, for: 1)
+    }
+
     @Test func resumeEndsWait() throws {
         let cluster = try Self.staggered()
         #expect(try cluster[3].raft.resume().isEmpty)
