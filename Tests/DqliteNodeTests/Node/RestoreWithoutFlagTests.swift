@@ -19,6 +19,7 @@ import Testing
         let administration: DqliteCluster
         let addresses: [DqliteAddress]
         let log: RecordedLog
+        let directories: [String]
 
         var rows: [Int] {
             get async throws { try await self.client.query("SELECT n FROM t ORDER BY n").decode(Int.self).collect() }
@@ -33,12 +34,13 @@ import Testing
     private func withWait(copiesFirst: Bool, _ body: (Scene) async throws -> Void) async throws {
         let log = RecordedLog()
         let logger = Logger(label: "test") { _ in log }
-        let path = Mutex("")
+        let paths = Mutex<[UInt64?: String]>([:])
         let migrations = DqliteMigrations([DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")])
         try await DqliteTestCluster.with(migrations: migrations, logger: logger) { configuration in
-            if configuration.id == 2 { path.withLock { [directory = configuration.dataDirectory] in $0 = directory } }
+            paths.withLock { [configuration] in $0[configuration.id] = configuration.dataDirectory }
         } _: { cluster, client in
-            let (files, directory, addresses) = (FileManager.default, path.withLock { $0 }, cluster.addresses)
+            let directories = try [1, 2, 3].map { (id: UInt64) in try #require(paths.withLock { $0[id] }) }
+            let (files, directory, addresses) = (FileManager.default, directories[1], cluster.addresses)
             try await client.execute("INSERT INTO t VALUES (1)")
             try await cluster.waitUntilEqual()
             if !copiesFirst { await cluster.stop(3) }
@@ -61,10 +63,11 @@ import Testing
 
             let administration = DqliteCluster(members: addresses, logger: logger)
             let scene = Scene(
-                cluster: cluster, client: client, administration: administration, addresses: addresses, log: log)
+                cluster: cluster, client: client, administration: administration, addresses: addresses, log: log,
+                directories: directories)
             let advice =
-                "for node 1 at \(addresses[0]), which may have newer data; start it; if it cannot return, run "
-                + #""dqlite resume", which loses the writes that only it has"#
+                "for node 1 at \(addresses[0]), which may have newer data; start it; if it cannot return, or cannot "
+                + #"read its log, run "dqlite resume", which loses the writes that only it has"#
             try await eventually {
                 try #require(cluster.ids.allSatisfy { cluster.node($0)?.status?.isServing != true })
                 return scene.hasLogged("Waiting " + advice)
@@ -94,6 +97,23 @@ import Testing
             try await eventually { scene.hasLogged("keep this node's data") }
             try await scene.client.execute("INSERT INTO t VALUES (4)")
             #expect(try await scene.rows == [1, 3, 4])
+        }
+    }
+
+    /// The databases of node 1 have the only copy of row 2, and its repair would remove them.
+    @Test func voterThatCannotReadItsLogIsAwaitedUntilResume() async throws {
+        try await self.withWait(copiesFirst: false) { scene in
+            try FileManager.default.removeItem(atPath: scene.directories[0] + "/log")
+            async let start: Void = scene.cluster.start(1)
+            try await eventually {
+                try await scene.administration.status().member(named: "1")?.problem?.contains("waits for a leader")
+                    == true
+            }
+            #expect(try await scene.administration.status().summary.contains("cannot read its log, run"))
+            #expect(try await scene.administration.resume().map(\.id) == [1])
+            try await start
+            try await eventually { scene.hasLogged("This node is repaired") }
+            #expect(try await scene.rows == [1])
         }
     }
 

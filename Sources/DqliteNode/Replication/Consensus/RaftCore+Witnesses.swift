@@ -81,8 +81,11 @@ extension [Configuration.Server] {
 
     /// The advice in the log and the report of a node that waits for these voters.
     var waitAdvice: String {
-        let (it, has): (String, String) = self.count == 1 ? ("it", "it has") : ("them", "they have")
-        return "for \(self.names), which may have newer data; start \(it); if \(self.count == 1 ? "it" : "they") "
-            + #"cannot return, run "dqlite resume", which loses the writes that only \#(has)"#
+        let (advice, has): (String, String) =
+            self.count == 1
+            ? ("start it; if it cannot return, or cannot read its log", "it has")
+            : ("start them; if they cannot return, or cannot read their logs", "they have")
+        return "for \(self.names), which may have newer data; \(advice), "
+            + #"run "dqlite resume", which loses the writes that only \#(has)"#
     }
 }

@@ -15,6 +15,7 @@ extension SimulatedCluster {
         for member in status.members where !self.wanted.contains(Int(member.id)) {
             try? await self.administration.remove(member.id)
         }
+        await self.resumeIfAwaitedVoterIsDamaged(status)
         let members = status.members.filter { $0.role != .spare && $0.health == .healthy }.map { Int($0.id) }
         guard status.isHealthy, members.sorted() == self.wanted, members.count == status.members.count else {
             let members = status.members.map { "node \($0.id) (\($0.role)): \($0.problem ?? $0.health.description)" }
@@ -28,6 +29,18 @@ extension SimulatedCluster {
         }
         self.mayNeedOperator = false
         return nil
+    }
+
+    /// Follows the advice of the status if the cluster waits for a voter that cannot read its log (rule 47). That must
+    /// lose no write, because no directory was restored.
+    private func resumeIfAwaitedVoterIsDamaged(_ status: DqliteClusterStatus) async {
+        for member in status.members
+        where status.summary.contains("node \(member.id) at \(member.address), which may have newer data")
+            && member.problem?.contains("waits for a leader to replace its damaged data") == true
+        {
+            self.trace("the operator resumes the cluster without node \(member.id)")
+            _ = try? await self.administration.resume()
+        }
     }
 
     /// The last good copy is outdated if it lacks writes that the full logs have removed.
