@@ -72,9 +72,11 @@ class Connection:
         self._call: object = None
         # Whether that call may run its function again.
         self._is_repeatable = False
-        # The iterators that executemany() has read in that call, each with its run. An iterator need not be hashable or
-        # allow weak references, so a key has its ID, and the value keeps that ID from being used again.
-        self._iterators: dict[tuple[int, int], tuple[object, object]] = {}
+        # How often an outermost function has begun to run.
+        self._run_count = 0
+        # The iterators that executemany() has read in that call, each with that count. An iterator need not be hashable
+        # or allow weak references, so a key has its ID, and the value keeps that ID from being used again.
+        self._iterators: dict[tuple[int, int], tuple[int, object]] = {}
         # The number of `with` blocks that have begun and not ended.
         self._block_count = 0
         # The batch of the running function in optimistic().
@@ -307,6 +309,7 @@ class Connection:
             self._run, self._open_errors = object(), []
             if not outer_run:
                 self._transaction = None
+                self._run_count += 1
             try:
                 results.append(_check_result(function(self)))
             except Exception as failure:
@@ -413,8 +416,8 @@ class Connection:
         if self._run and self._is_repeatable and type(items) not in (list, tuple):
             # A cursor starts over with each statement.
             key = id(iterator), iterator._statement_count if isinstance(iterator, Cursor) else 0
-            run, _ = self._iterators.setdefault(key, (self._run, iterator))
-            if run is not self._run:
+            count, _ = self._iterators.setdefault(key, (self._run_count, iterator))
+            if count != self._run_count:
                 raise ProgrammingError(
                     "the function has had to start over, but an earlier run has read this iterator; pass a list to "
                     "executemany(), create the iterator and its source in the function, or set repeatable=False")

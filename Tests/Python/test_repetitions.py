@@ -100,6 +100,16 @@ class Iterators(NodeTest):
             connection.write(lambda c: c.executemany(INSERT, rows), repeatable=True)
         self.assertEqual(self.stored(), [])
 
+    def test_nested_calls_of_one_run_may_share_an_iterator(self):
+        def function(c):
+            rows = iter([[1], [2, 2], [3]])
+            with self.assertRaises(dqlite.ProgrammingError):
+                c.write(lambda c: c.executemany(INSERT, rows))
+            c.write(lambda c: c.executemany(INSERT, rows))
+
+        self.connect_with_table().write(function, repeatable=True)
+        self.assertEqual(self.stored(), [3])
+
     def test_other_inputs_start_again(self):
         connection, keys = self.connect_with_table(), {(3,): None}.keys()
         own, foreign = connection.cursor(), self.connect().cursor()
