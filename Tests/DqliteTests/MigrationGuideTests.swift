@@ -148,20 +148,22 @@ private enum Migrations {
                 ALTER TABLE new RENAME TO book
                 """, "column book.title"
             ),
+            ("DROP TABLE tag", "table tag"),
+            ("ALTER TABLE book DROP COLUMN year", "column book.year"),
         ]
         try await Self.withClient { client in
             try await client.execute(DqliteQuery(unsafeSQL: Self.imported))
             var migrations = DqliteMigrations([Migrations.all.migrations[0]])
             for (sql, missing) in steps {
-                migrations.migrations.append(DqliteMigration(missing, sql: sql))
-                let assumed: DqliteMigrations = migrations.assumingApplied(through: missing)
+                migrations.migrations.append(DqliteMigration(sql, sql: sql))
+                let assumed: DqliteMigrations = migrations.assumingApplied(through: sql)
                 let error = await #expect(throws: DqliteError.self) { try await client.migrate(assumed) }
                 #expect(error?.code == .invalidMigration && error?.message?.contains(missing + " is ") == true)
                 try await client.write { _ = try await $0.execute(DqliteQuery(unsafeSQL: sql)) }
             }
             // The database may have more than the migrations create.
             try await client.execute("CREATE TABLE flyway_schema_history (version)")
-            try await client.migrate(migrations.assumingApplied(through: "column book.title"))
+            try await client.migrate(migrations.assumingApplied(through: steps[steps.count - 1].sql))
             #expect(try await client.value("SELECT count(*) FROM dqlite_migration", as: Int.self) == steps.count + 1)
             #expect(try await client.values("SELECT title FROM book", as: String.self).collect() == ["imported"])
         }

@@ -1,25 +1,37 @@
 import DqliteSQL
+import Logging
 
 /// Compares an imported database with the schema of the migrations that it is assumed to have.
 ///
 /// A client has no SQLite, so the leader builds that schema without rows, among the TEMP objects of the session.
 enum AssumedMigrations {
-    /// Returns what the migrations create, but the database lacks or has in another form. Returns `nil` if they cannot
-    /// run on an empty database, for example because they change a table that the program creates itself.
+    /// Returns what the database lacks, has in another form, or should have dropped. Only logs a warning if a migration
+    /// cannot run on an empty database, for example because it changes a table that the program creates itself.
     ///
     /// The TEMP objects hide the real ones afterward, so the session must only record the migrations, and end.
     static func differences(
-        of migrations: [DqliteMigration], in transaction: DqliteTransaction, options: () -> DqliteCallOptions
-    ) async throws(DqliteError) -> [String]? {
+        of migrations: [DqliteMigration], in transaction: DqliteTransaction, logger: Logger,
+        options: () -> DqliteCallOptions
+    ) async throws(DqliteError) -> [String] {
         let real: DqliteSchema = try await transaction.schema(of: "main", options())
-        for sql in migrations.flatMap({ self.temporaryStatements(of: $0.sql) }) {
+        var dropped: Set<String> = try await self.names(in: "main", transaction, options())
+        var (created, kept): (Set<String>, Set<String>) = ([], [])
+        for migration in migrations {
             do throws(DqliteError) {
-                try await transaction.execute(DqliteQuery(unsafeSQL: sql), options: options())
+                for sql in self.temporaryStatements(of: migration.sql) {
+                    try await transaction.execute(DqliteQuery(unsafeSQL: sql), options: options())
+                }
             } catch {
                 guard error.server?.resultCode == 1 else { throw error }  // SQLITE_ERROR
-                return nil
+                logger.warning(
+                    "Cannot check that the imported database has its migrations, because one fails in an empty schema",
+                    metadata: ["name": "\(migration.name)"])
+                return []
             }
+            kept = try await self.names(in: "temp", transaction, options())
+            created.formUnion(kept)
         }
+        dropped.formIntersection(created.subtracting(kept))
         var expected: DqliteSchema = try await transaction.schema(of: "temp", options())
         // SQLite keeps sqlite_sequence after the last table with AUTOINCREMENT is gone.
         expected.tables.removeAll { $0.name.hasPrefix("sqlite_") }
@@ -28,7 +40,22 @@ enum AssumedMigrations {
             WHERE rootpage = 0 AND (type, lower(name)) NOT IN (SELECT type, lower(name) FROM main.sqlite_schema)
             """
         let missing: [String] = try await transaction.values(others, as: String.self, options: options()).collect()
-        return missing + expected.differences(in: real)
+        return missing + expected.differences(in: real) + dropped.sorted().map { "\($0) is not dropped" }
+    }
+
+    /// Returns the objects and columns of `main` or `temp`, such as "index by_year" and "column book.year".
+    private static func names(
+        in schema: String, _ transaction: DqliteTransaction, _ options: DqliteCallOptions
+    ) async throws(DqliteError) -> Set<String> {
+        let sql = """
+            SELECT type || ' ' || lower(name) FROM \(schema).sqlite_schema WHERE name NOT GLOB 'sqlite_*'
+            UNION ALL
+            SELECT 'column ' || lower(t.name || '.' || c.name)
+            FROM \(schema).sqlite_schema t JOIN pragma_table_xinfo(t.name, '\(schema)') c
+            WHERE t.type = 'table' AND t.rootpage > 0
+            """
+        let query = DqliteQuery(unsafeSQL: sql, isReadOnly: true)
+        return Set(try await transaction.values(query, as: String.self, options: options).collect())
     }
 
     /// Returns the statements that change the schema, with `temp.` before the name of their object.

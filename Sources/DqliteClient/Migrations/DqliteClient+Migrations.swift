@@ -230,14 +230,13 @@ extension DqliteClient {
         }
     }
 
-    /// Throws if an imported database lacks something that its assumed migrations create.
+    /// Throws if an imported database lacks a change of the schema that its assumed migrations make.
     private func checkHas(
         _ migrations: [DqliteMigration], in transaction: DqliteTransaction, until deadline: NIODeadline
     ) async throws(DqliteError) {
-        let differences: [String]? = try await AssumedMigrations.differences(of: migrations, in: transaction) {
-            self.options(until: deadline)
-        }
-        guard let differences, !differences.isEmpty else { return }
+        let differences: [String] = try await AssumedMigrations.differences(
+            of: migrations, in: transaction, logger: self.logger, options: { self.options(until: deadline) })
+        guard !differences.isEmpty else { return }
         throw DqliteError(
             .invalidMigration,
             reason: "the database lacks changes of the migrations through \(migrations[migrations.count - 1].name): "

@@ -25,7 +25,8 @@ public struct DqliteMigration: Hashable, Sendable {
         /// applied, restore its file, and do the same. Then undo its effect with a new migration.
         public static let whenMissing = Schedule(value: .whenMissing)
         /// Once, and again whenever its checksum changes. Each change needs a new migration with ``inOrder``, which
-        /// can be empty, and shows which text is newer. An older program then does not restore its own text.
+        /// can be empty, and shows which text is newer. An older program then does not restore its own text. Put the
+        /// new migration before this one, or a failure between the two keeps the older program from starting.
         public static let whenChanged = Schedule(value: .whenChanged)
     }
 
@@ -129,7 +130,8 @@ public struct DqliteMigrations: Hashable, Sendable {
     /// ```
     ///
     /// Before it records them, `migrate` checks that the database has the tables, columns, indexes, views, and triggers
-    /// that they create in an empty one. It cannot check changes of rows, or migrations that fail in an empty database.
+    /// that they create in an empty one, and none that they drop. It cannot check changes of rows, or the text of a
+    /// view, a trigger, or a constraint. If it cannot build that schema, it logs a warning, and checks nothing.
     ///
     /// - Parameter name: The name of the last migration that the other tool has applied. If no migration has this name,
     ///   or the check fails, `migrate` throws ``DqliteError/Code-swift.struct/invalidMigration``.
