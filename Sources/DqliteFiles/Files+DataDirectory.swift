@@ -8,7 +8,9 @@ extension Files {
         }
         folder = resolved
         while let slash = folder.lastIndex(of: "/") {
-            if ["lock", "identity", "databases"].allSatisfy({ self.isReachable("\(folder)/\($0)") }) { return folder }
+            func has(_ name: String) -> Bool { self.isReachable("\(folder)/\(name)") }
+            // A copy may lack the lock, and a damaged directory its log.
+            if has("identity"), has("databases"), has("lock") || has("log") { return folder }
             folder = String(folder[..<slash])
         }
         return nil
