@@ -21,14 +21,15 @@ struct RollCall: Sendable {
     var answers: [NodeID: Answer] = [:]
     /// Whether all voters have answered, or an operator has given up on the others.
     var isComplete = false
-    /// The oldest log that a witness has named.
-    var witnessLog: LogEnd?
-
     /// The oldest log that contains every committed entry which the node may have forgotten, or `nil` if none is known.
-    var safeLog: LogEnd? {
-        guard self.isComplete else { return self.witnessLog }
+    var safeLog: LogEnd?
+    /// When a voter last began to respond.
+    var lastArrival: MonotonicInstant?
+
+    /// Takes the newest log of the answers for safe, because no other voter counts.
+    mutating func trustAnswers() {
         let newest: LogEnd = self.answers.values.compactMap(\.log).max() ?? LogEnd(term: .zero, index: .zero)
-        return min(newest, self.witnessLog ?? newest)
+        self.safeLog = min(newest, self.safeLog ?? newest)
     }
 }
 
@@ -51,6 +52,8 @@ extension Raft {
     /// The number of election timeouts after which a voter no longer counts as responding. A node that waits asks the
     /// others in each one.
     private static let timeoutsUntilAbsent = 3
+    /// The number after which a voter that responds is not expected to win an election. A damaged one needs up to 8.
+    private static let timeoutsUntilHopeless = 12
     /// The number of pulses that the cluster skips when it is resumed: those of eight years. The sightings of absent
     /// voters belong to a history that was given up, and must not stop the cluster again when they return.
     private static let skippedPulses: UInt64 = 1 << 24
@@ -100,12 +103,13 @@ extension Raft {
         if isVoter, message.report.pulse == nil { self.needsWitness = false }
         guard self.isInDoubt else { return self.endDoubt() }
         if let log, let pulse = message.report.pulse, pulse + 1 >= self.durablePulse, self.lostState == nil,
-            self.rollCall.witnessLog.map({ log < $0 }) ?? true
+            self.rollCall.safeLog.map({ log < $0 }) ?? true
         {
-            self.rollCall.witnessLog = log
+            self.rollCall.safeLog = log
             if let preVoteTerm { self.abstain(through: preVoteTerm) }
         }
         guard self.configuration.isVoter(sender) else { return }
+        if self.rollCall.answers[sender].map(self.isRecent) != true { self.rollCall.lastArrival = self.now }
         var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
         answer.heard = self.now
         answer.isEmpty = !isVoter
@@ -117,7 +121,8 @@ extension Raft {
             answer.log = nil
         }
         self.rollCall.answers[sender] = answer
-        if self.unansweredVoters.isEmpty, !self.rollCall.isComplete { self.completeRollCall() }
+        guard self.unansweredVoters.isEmpty else { return }
+        if self.rollCall.isComplete { self.rollCall.trustAnswers() } else { self.completeRollCall() }
     }
 
     /// Ends the search of a node that has become the only voter.
@@ -135,6 +140,7 @@ extension Raft {
 
     private mutating func completeRollCall() {
         self.rollCall.isComplete = true
+        self.rollCall.trustAnswers()
         // A leader that the node has followed so far may have been replaced.
         self.pulse.caughtUp = nil
         self.abstain(through: self.rollCall.answers.values.map(\.term).max() ?? .zero)
@@ -163,16 +169,29 @@ extension Raft {
 
     // MARK: Waiting
 
-    /// The answers of the voters that respond now with their data.
-    private var presentAnswers: [NodeID: RollCall.Answer] {
-        let limit: Duration = self.settings.electionTimeout * Self.timeoutsUntilAbsent
-        return self.rollCall.answers.filter {
-            !$1.isEmpty && self.now - $1.heard <= limit && self.configuration.isVoter($0)
-        }
+    private var ownLog: RollCall.LogEnd { RollCall.LogEnd(term: self.log.lastTerm, index: self.log.lastIndex) }
+
+    private func isRecent(_ answer: RollCall.Answer) -> Bool {
+        self.now - answer.heard <= self.settings.electionTimeout * Self.timeoutsUntilAbsent
     }
 
-    private var isMajorityPresent: Bool {
-        Quorum.isMajority(self.presentAnswers.count + 1, of: self.configuration.voters.count)
+    /// The answers of the voters that respond now with their data.
+    ///
+    /// A voter with a safe log can respond and still never win, for example if it receives nothing, or if its disk
+    /// hangs. It then counts as absent, so that this node names it, and an operator can resume without it.
+    private var presentAnswers: [NodeID: RollCall.Answer] {
+        let responding: [NodeID: RollCall.Answer] = self.rollCall.answers.filter {
+            !$1.isEmpty && self.isRecent($1) && self.configuration.isVoter($0)
+        }
+        guard let safe = self.rollCall.safeLog, self.ownLog < safe, let arrival = self.rollCall.lastArrival,
+            min(self.leaderSilence, self.now - arrival) > self.settings.electionTimeout * Self.timeoutsUntilHopeless
+        else { return responding }
+        let others: [NodeID: RollCall.Answer] = responding.filter { $1.log ?? self.ownLog < safe }
+        return self.formsMajority(with: others) ? others : responding
+    }
+
+    private func formsMajority(with answers: [NodeID: RollCall.Answer]) -> Bool {
+        Quorum.isMajority(answers.count + 1, of: self.configuration.voters.count)
     }
 
     /// The voters that may have newer data than this node and those that respond.
@@ -181,7 +200,7 @@ extension Raft {
             return []
         }
         guard let safe = self.rollCall.safeLog else { return self.unansweredVoters }
-        let own = RollCall.LogEnd(term: self.log.lastTerm, index: self.log.lastIndex)
+        let own: RollCall.LogEnd = self.ownLog
         let best: RollCall.LogEnd = self.presentAnswers.values.compactMap(\.log).reduce(own, max)
         guard best < safe else { return [] }
         let unanswered: [NodeID] = self.rollCall.isComplete ? [] : self.unansweredVoters
@@ -194,7 +213,8 @@ extension Raft {
     package var awaitedVoters: [NodeID] {
         let missing: [NodeID] = self.missingVoters
         guard !missing.isEmpty, self.leaderSilence > self.settings.electionTimeout else { return [] }
-        return self.isMajorityPresent && self.presentAnswers.values.allSatisfy { $0.log != nil } ? missing : []
+        let present: [NodeID: RollCall.Answer] = self.presentAnswers
+        return self.formsMajority(with: present) && present.values.allSatisfy { $0.log != nil } ? missing : []
     }
 
     /// Continues with the voters that respond now, and gives up the writes that only the others have. Does nothing if
@@ -209,8 +229,8 @@ extension Raft {
         guard !missing.isEmpty, self.leader == nil || self.leaderSilence > self.settings.electionTimeout else {
             return []
         }
-        guard self.isMajorityPresent else { throw .noMajority }
         let present: [NodeID: RollCall.Answer] = self.presentAnswers
+        guard self.formsMajority(with: present) else { throw .noMajority }
         if let voter = present.filter({ $1.log == nil }).keys.min() { throw .undecided(voter) }
         self.rollCall.answers = present
         self.completeRollCall()

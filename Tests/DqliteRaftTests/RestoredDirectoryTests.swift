@@ -203,6 +203,22 @@ import Testing
         try cluster.expectWorks(with: ["a", "b"])
     }
 
+    /// The others receive the pre-votes of node 1, so it does not look absent.
+    @Test(arguments: [false, true]) func voterThatCannotWinIsNamed(isExposed: Bool) throws {
+        let crashed = try Self.crashedAfterCopy()
+        crashed.cluster.start(2, 3, from: [2: crashed.copy])
+        let cluster = isExposed ? try Self.restored(.copyThenCrash) : crashed.cluster
+        cluster.blocked = [[NodeID(2), NodeID(1)], [NodeID(3), NodeID(1)]]
+        cluster.start(1)
+        cluster.pass(seconds: 10)
+        #expect(cluster[2].raft.awaitedVoters.isEmpty)
+        cluster.pass(seconds: 60)
+        cluster.expectWait(of: 2, for: 1)
+        for id: UInt64 in 2...3 { try cluster[id].raft.resume() }
+        try cluster.write("c")
+        #expect(cluster.words(2) == ["a", "c"])
+    }
+
     @Test func olderWitnessReplacesOneThatFails() throws {
         let cluster = try TestCluster.pulsing()
         cluster.isolate(NodeID(1))
