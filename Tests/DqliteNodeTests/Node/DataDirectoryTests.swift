@@ -89,8 +89,8 @@ import Testing
             // Only root can give a file away.
             let owner: uid_t = chown(path + "/lock", 4711, 4711) == 0 ? 4711 : geteuid()
             try directory.replace(path + "/mark", with: [1])
-            var status = stat()
-            #expect(stat(path + "/mark", &status) == 0 && status.st_uid == owner)
+            let attributes = try FileManager.default.attributesOfItem(atPath: path + "/mark")
+            #expect((attributes[.ownerAccountID] as? NSNumber)?.uint32Value == owner)
         }
     }
 

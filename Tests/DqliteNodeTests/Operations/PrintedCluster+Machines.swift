@@ -1,4 +1,5 @@
 import Foundation
+import NIOCore
 import Testing
 
 /// Faults of the machines, which need the simulated system.
@@ -36,9 +37,7 @@ extension PrintedCluster {
 
     /// Makes the monotonic clock of a machine take 100,000 seconds for one.
     func stopClock(of machine: Int) {
-        var now = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &now)
-        let nanoseconds = Int64(now.tv_sec) * 1_000_000_000 + Int64(now.tv_nsec)
+        let nanoseconds = Int64(NIODeadline.now().uptimeNanoseconds)
         self.setClock(of: machine, offset: nanoseconds - nanoseconds / 100_000, drift: -999_990)
     }
 
