@@ -219,8 +219,7 @@ final class FakeCluster: Cluster {
         guard self.isMember else { return ClusterView() }
         let server = Configuration.Server(id: NodeID(self.id), address: "127.0.0.1:9001", role: .voter)
         return ClusterView(
-            term: Term(1), role: .leader, leader: NodeID(self.id), configuration: Configuration(servers: [server]),
-            configurationIndex: LogIndex(1))
+            term: Term(1), role: .leader, leader: NodeID(self.id), configuration: Configuration(servers: [server]))
     }
 
     func change(_ change: ClusterChange, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {

@@ -29,8 +29,7 @@ import Testing
         let views = [
             ClusterView(term: Term(1), configuration: members),
             ClusterView(term: Term(1), role: role, leader: NodeID(1), configuration: members),
-            ClusterView(
-                term: Term(1), role: role, leader: NodeID(1), configuration: members, configurationIndex: LogIndex(9)),
+            ClusterView(term: Term(1), role: role, leader: NodeID(1), configuration: members),
             ClusterView(term: Term(2), configuration: members),
             ClusterView(term: Term(3), role: role, leader: NodeID(2), configuration: members),
         ]

@@ -8,7 +8,6 @@ package struct ClusterView: Hashable, Sendable {
     var role = RaftRole.follower
     package var leader: NodeID?
     var configuration = Configuration()
-    var configurationIndex = LogIndex.zero
 
     /// The leader, if it is known and a member.
     var leaderServer: Configuration.Server? { self.leader.flatMap { self.configuration[$0] } }

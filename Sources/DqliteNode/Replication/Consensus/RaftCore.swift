@@ -186,8 +186,9 @@ package struct RaftCore: Sendable {
     var endingTerm: Term?
     var offers = SnapshotOffers()
     private var view = ClusterView()
-    /// The index of the last configuration that was returned in a ``Work``.
-    private var sentConfigurationIndex = LogIndex.zero
+    /// The last configuration that was returned in a ``Work``. Its index would not identify it, because a leader can
+    /// replace an uncommitted configuration with another one.
+    private var sentConfiguration = Configuration()
     var actions = Actions()
     var repair = Repair()
     var witnesses = Witnesses()
@@ -311,7 +312,7 @@ package struct RaftCore: Sendable {
         if self.stall.isHandingOver, self.raft.hasSentTimeoutNow { self.raft.resign() }
         let ready = self.raft.ready()
         // A node that starts needs the addresses of the members, even if Raft has nothing to do yet.
-        let hasNewMembers = self.raft.configurationIndex != self.sentConfigurationIndex
+        let hasNewMembers = self.raft.configuration != self.sentConfiguration
         if ready.isEmpty, !self.mayTruncate, !hasNewMembers { return nil }
         var work = Work(messages: ready.messages, witnessState: ready.witnessState)
         if self.mayTruncate {
@@ -321,7 +322,7 @@ package struct RaftCore: Sendable {
         }
         if let softState = ready.softState { self.roleChanged(softState, &work) }
         if hasNewMembers {
-            self.sentConfigurationIndex = self.raft.configurationIndex
+            self.sentConfiguration = self.raft.configuration
             work.configuration = self.raft.configuration
         }
         if let write = ready.write { self.add(write) }
@@ -453,11 +454,11 @@ package struct RaftCore: Sendable {
     private mutating func updateView() {
         let hasChanged =
             self.view.role != self.raft.role || self.view.leader != self.raft.leader
-            || self.view.term != self.raft.term || self.view.configurationIndex != self.raft.configurationIndex
+            || self.view.term != self.raft.term || self.view.configuration != self.raft.configuration
         guard hasChanged else { return }
         self.view = ClusterView(
             term: self.raft.term, role: self.raft.role, leader: self.raft.leader,
-            configuration: self.raft.configuration, configurationIndex: self.raft.configurationIndex)
+            configuration: self.raft.configuration)
         self.actions.view = self.view
     }
 
