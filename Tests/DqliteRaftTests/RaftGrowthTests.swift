@@ -4,7 +4,7 @@ import TestTraits
 import Testing
 
 @Suite(.exclusive) struct RaftGrowthTests {
-    /// Messages are always in flight, and no time passes, so the leader remembers as many heartbeat rounds as it can.
+    /// Messages are always in flight, and no lease expires, so the leader remembers as many heartbeat rounds as it can.
     @Test(.fullSizeOnly) func nothingGrowsWithoutQuietMoment() throws {
         var settings = RaftSettings()
         settings.maximumCacheSize = 1024
@@ -12,6 +12,9 @@ import Testing
         cluster.elect(1)
         var rounds: Set<UInt64> = []
         while rounds.count < 10 * 1024 {
+            // Rounds within a millisecond share one record.
+            cluster[1].clock = cluster[1].clock + .milliseconds(1)
+            cluster[1].raft.advance(to: cluster[1].clock)
             _ = try cluster[1].raft.propose([1], term: Term(2))
             try cluster[1].raft.readIndex(1)
             cluster.process(NodeID(1))
