@@ -28,9 +28,10 @@ extension Cluster {
         guard [3, 5].contains(voters.count), voters.allSatisfy({ $0.isIntact && $0.node?.isStopping == false }) else {
             return false
         }
-        if self.random.once(in: 2) { voters = [leader] + voters.filter { $0 !== leader } }
+        let pausesLeader: Bool = self.plan.drillPausesLeader
+        if pausesLeader || self.random.once(in: 2) { voters = [leader] + voters.filter { $0 !== leader } }
         if self.random.once(in: 2) { self.resumeClients() }
-        if self.random.once(in: 4) { self.losePower(voters) } else { self.restoreWithoutFlag(voters) }
+        if !pausesLeader, self.random.once(in: 4) { self.losePower(voters) } else { self.restoreWithoutFlag(voters) }
         self.network.heal()
         for host in voters { self.release(host) }
         if !self.areClientsActive { self.resumeClients() }
@@ -49,7 +50,8 @@ extension Cluster {
     /// minority. ``Checks`` then reports any leader that lacks a committed entry.
     func restoreWithoutFlag(_ voters: [Host]) {
         let (leavers, others) = (Array(voters.prefix(voters.count / 2)), Array(voters.dropFirst(voters.count / 2)))
-        let (restored, departure) = (others[0], self.random.pick(Departure.allCases))
+        let restored: Host = others[0]
+        let departure: Departure = self.plan.drillPausesLeader ? .pause : self.random.pick(Departure.allCases)
         let extra: VirtualTime = self.random.time(in: .zero...self.timeout)
         let gap: VirtualTime = departure == .cleanStop ? self.random.pick([.zero, extra]) : self.residual + extra
         var copies: [[String: [UInt8]]]?

@@ -21,7 +21,8 @@ extension Defect {
         case .snapshotWithoutRecord: Self.slowSnapshots
         case .releasesTooMuch: Self.slowCheckpoints
         case .keepsIdentity: Self.lostDisks
-        case .needsNoWitness, .supportsAnyLog, .stopsWithoutPulses, .pulsesWithoutRound: Self.drills
+        case .needsNoWitness, .supportsAnyLog, .stopsWithoutPulses: Self.drills
+        case .pulsesWithoutRound: Self.pausedLeaders
         case .skipsVerification: Self.damagedDatabases
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
@@ -57,6 +58,13 @@ extension Defect {
         plan.network.delay = .microseconds(200)...(.milliseconds(2))
         plan.storage.step = .microseconds(100)...(.milliseconds(2))
         plan.raft.pulseInterval = .seconds(1)
+        return plan
+    }
+
+    /// Only a leader that wakes up has old responses for its next pulse.
+    private static var pausedLeaders: Plan {
+        var plan = Self.drills
+        plan.drillPausesLeader = true
         return plan
     }
 

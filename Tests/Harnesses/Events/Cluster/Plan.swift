@@ -125,6 +125,8 @@ package struct Plan: Sendable {
     package var hasLastingFault = false
     /// Whether the run ends with a restore without a flag, or a power loss after which only a majority returns.
     package var hasDrill = false
+    /// Whether that drill always restores a voter beside a leader that was paused.
+    package var drillPausesLeader = false
     /// How long it takes to apply committed entries.
     package var applyDelay: ClosedRange<VirtualTime> = .zero...(.milliseconds(1))
     package var slowApplyDelay: ClosedRange<VirtualTime> = .milliseconds(5)...(.milliseconds(200))
