@@ -115,11 +115,10 @@ void rp_overlay_doom_locked(rp_database *database) {
     database->uncut = NULL;
     database->mark_count = 0;
     database->overlay = NULL;
-    // Idle connections can keep the overlay for a long time, and the disk may be full.
+    // Idle connections can keep the overlay for a long time. Its pages would count against the limit for memory, which
+    // no checkpoint could then meet, and its spill files may be on a full disk.
     uint64_t captured = rp_position(overlay->current, overlay->captured);
-    for (int i = 0; i < 2 && atomic_load(&database->spills) > 0; i++) {
-        rp_view_shed(overlay, &overlay->halves[i], captured);
-    }
+    for (int i = 0; i < 2; i++) rp_view_shed(overlay, &overlay->halves[i], captured);
     rp_view_release(overlay); // its connections still retain it
 }
 

@@ -352,8 +352,8 @@ uint64_t rp_clock_reads(void);
 int rp_overlay_begin(rp_database *database, uint64_t term);
 
 /// Dooms the overlay after leadership is lost. Every later operation on its connections fails with RP_NOT_LEADER. Its
-/// memory is freed when the last connection closes. Batches that the caller holds stay valid. Does nothing if there is
-/// no overlay.
+/// captured pages are freed at once, and the rest when the last connection closes. Batches that the caller holds stay
+/// valid. Does nothing if there is no overlay.
 void rp_overlay_doom(rp_database *database);
 
 /// Rebuilds the overlay's WAL from the pages that the database file lacks. This frees frames that are checkpointed or

@@ -194,6 +194,8 @@ static void doom_fails_all_connections(const char *directory) {
     // are open.
     OK(rp_apply_batch(database, batch, ++index));
     rp_batch_release(batch);
+    checkpoint_all(database);
+    EXPECT(statistics_of(database).page_buffers == 0);
     OK(rp_overlay_begin(database, 2));
     sqlite3 *writer = connect(database, RP_OVERLAY);
     EXPECT(count_in(writer) == 1);
