@@ -405,6 +405,7 @@ extension Node {
         return "\(raft.role) in term \(raft.term), leader \(raft.leader.map(\.description) ?? "unknown"), log "
             + "\(self.storage.firstIndex)…\(raft.lastIndex), durable \(raft.durableIndex), "
             + "committed \(raft.commitIndex), applied \(self.database.applied)"
+            + (self.driver.applier.obstacle.map { " (waits: \($0))" } ?? "")
             + (raft.isDamaged ? " (damaged)" : "") + (raft.isRestored ? " (restored)" : "")
             + ", pulse \(raft.durablePulse)" + (raft.awaitedVoters.isEmpty ? "" : ", awaits \(raft.awaitedVoters)")
             + (self.database.isOpen ? "" : " (not readable yet)")
