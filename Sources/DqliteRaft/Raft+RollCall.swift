@@ -14,7 +14,7 @@ struct RollCall: Sendable {
         /// The end of its log, or `nil` if it has sent no pre-vote.
         var log: LogEnd?
         var term = Term.zero
-        /// Whether it responds from another directory than the one that has its vote.
+        /// Whether it responds as no voter, for example from another directory than the one that has its vote.
         var isEmpty = false
     }
 
@@ -23,6 +23,8 @@ struct RollCall: Sendable {
     var isComplete = false
     /// The oldest log that contains every committed entry which the node may have forgotten, or `nil` if none is known.
     var safeLog: LogEnd?
+    /// The members that were seen in a later state than that of an exposed node. They may have become voters since.
+    var laterMembers: Set<NodeID> = []
     /// When a voter last began to respond.
     var lastArrival: MonotonicInstant?
 
@@ -108,7 +110,10 @@ extension Raft {
             self.rollCall.safeLog = log
             if let preVoteTerm { self.abstain(through: preVoteTerm) }
         }
-        guard self.configuration.isVoter(sender) else { return }
+        for sighting in message.report.sightings where self.lostState != nil && !self.hasReached(sighting) {
+            if self.configuration[sighting.node] != nil { self.rollCall.laterMembers.insert(sighting.node) }
+        }
+        guard self.calledMembers.contains(sender) else { return }
         if self.rollCall.answers[sender].map(self.isRecent) != true { self.rollCall.lastArrival = self.now }
         var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
         answer.heard = self.now
@@ -130,11 +135,19 @@ extension Raft {
         if self.lostState == nil, self.needsWitness, self.isOnlyVoter { self.endDoubt() }
     }
 
-    /// An empty directory has nothing newer. But if this node has lost entries too, that was their last copy.
+    /// The other members that are voters, or may be voters in a configuration that this node has lost.
+    private var calledMembers: [NodeID] {
+        self.configuration.servers.compactMap {
+            $0.id != self.id && ($0.role == .voter || self.rollCall.laterMembers.contains($0.id)) ? $0.id : nil
+        }
+    }
+
+    /// An empty directory has nothing newer. But if this node has lost entries too, a voter's was their last copy.
     private var unansweredVoters: [NodeID] {
-        self.configuration.voters.filter { voter in
-            let answer: RollCall.Answer? = self.rollCall.answers[voter]
-            return voter != self.id && answer?.log == nil && !(answer?.isEmpty == true && self.lostState == nil)
+        self.calledMembers.filter { member in
+            let answer: RollCall.Answer? = self.rollCall.answers[member]
+            let mayBeEmpty: Bool = self.lostState == nil || !self.configuration.isVoter(member)
+            return answer?.log == nil && !(answer?.isEmpty == true && mayBeEmpty)
         }
     }
 
@@ -180,8 +193,9 @@ extension Raft {
     /// A voter with a safe log can respond and still never win, for example if it receives nothing, or if its disk
     /// hangs. It then counts as absent, so that this node names it, and an operator can resume without it.
     private var presentAnswers: [NodeID: RollCall.Answer] {
+        let members: [NodeID] = self.calledMembers
         let responding: [NodeID: RollCall.Answer] = self.rollCall.answers.filter {
-            !$1.isEmpty && self.isRecent($1) && self.configuration.isVoter($0)
+            !$1.isEmpty && self.isRecent($1) && members.contains($0)
         }
         guard let safe = self.rollCall.safeLog, self.ownLog < safe, let arrival = self.rollCall.lastArrival,
             min(self.leaderSilence, self.now - arrival) > self.settings.electionTimeout * Self.timeoutsUntilHopeless
@@ -191,7 +205,8 @@ extension Raft {
     }
 
     private func formsMajority(with answers: [NodeID: RollCall.Answer]) -> Bool {
-        Quorum.isMajority(answers.count + 1, of: self.configuration.voters.count)
+        Quorum.isMajority(
+            answers.keys.count { self.configuration.isVoter($0) } + 1, of: self.configuration.voters.count)
     }
 
     /// The voters that may have newer data than this node and those that respond.
@@ -204,7 +219,7 @@ extension Raft {
         let best: RollCall.LogEnd = self.presentAnswers.values.compactMap(\.log).reduce(own, max)
         guard best < safe else { return [] }
         let unanswered: [NodeID] = self.rollCall.isComplete ? [] : self.unansweredVoters
-        return self.configuration.voters.filter {
+        return self.calledMembers.filter {
             unanswered.contains($0) || self.rollCall.answers[$0]?.log ?? own > best
         }
     }

@@ -370,6 +370,42 @@ import Testing
         try cluster.expectWorks(with: ["a"])
     }
 
+    /// Returns a cluster of two voters and the standby 3, and a copy of node 2.
+    private static func withStandby() throws -> (cluster: TestCluster, copy: TestStorage) {
+        let cluster = try TestCluster.pulsing()
+        try cluster[1].raft.proposeConfiguration(.assign(NodeID(3), .standBy), term: cluster[1].raft.term)
+        cluster.pass(seconds: 2)
+        let copy = cluster[2].storage.copy()
+        cluster.pass(seconds: 40)
+        return (cluster, copy)
+    }
+
+    @Test(arguments: [false, true]) func restoredVoterWaitsForMemberThatHasBecomeVoter(resumes: Bool) throws {
+        let (cluster, copy) = try Self.withStandby()
+        try cluster[1].raft.proposeConfiguration(.assign(NodeID(3), .voter), term: cluster[1].raft.term)
+        cluster.pass(seconds: 4)
+        cluster.kill(1)
+        try cluster.write("b")
+        cluster.kill(2, 3)
+        cluster.start(1, 2, from: [2: copy])
+        cluster.expectWait(of: 2, for: 3)
+        if resumes { for id: UInt64 in 1...2 { try cluster[id].raft.resume() } } else { cluster.start(3) }
+        try cluster.expectWorks(with: resumes ? ["a"] : ["a", "b"])
+    }
+
+    @Test(arguments: [false, true]) func restoredVoterWorksBesideStandby(thatHasLeftBefore: Bool) throws {
+        let (cluster, earlier) = try Self.withStandby()
+        if thatHasLeftBefore { cluster.kill(3) }
+        let copy = thatHasLeftBefore ? cluster[2].storage.copy() : earlier
+        try cluster.write("b")
+        cluster.pass(seconds: 40)
+        cluster.kill(1, 2)
+        cluster.start(1, 2, from: [2: copy])
+        cluster.pass(seconds: 12)
+        try cluster.write("c")
+        #expect(cluster.words(2) == ["a", "b", "c"])
+    }
+
     @Test func emptyDirectoryDoesNotReleaseRestoredVoter() throws {
         let cluster = try Self.restored(.copyThenCrash)
         cluster.start(1, from: [1: TestStorage(nil, directory: DirectoryID(rawValue: 9))])
