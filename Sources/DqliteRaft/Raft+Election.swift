@@ -95,6 +95,7 @@ extension Raft {
         else { return }
         if request.report.isVoter { self.wasAskedByVoter = true }
         self.answerUnknownVoter(request)
+        self.askForRestoredVoter(request)
         func response(_ granted: Bool, term: Term) -> Message {
             .requestVoteResult(
                 RequestVoteResult(term: term, granted: granted, preVote: request.preVote, directory: self.directory))

@@ -23,8 +23,8 @@ struct RollCall: Sendable {
     var isComplete = false
     /// The oldest log that contains every committed entry which the node may have forgotten, or `nil` if none is known.
     var safeLog: LogEnd?
-    /// The members that were seen in a later state than that of an exposed node. They may have become voters since.
-    var laterMembers: Set<NodeID> = []
+    /// The sightings that an exposed node has received. Unlike its own, they include members that it does not know.
+    var sightings: [NodeID: Sighting] = [:]
     /// When a voter last began to respond.
     var lastArrival: MonotonicInstant?
 
@@ -110,8 +110,9 @@ extension Raft {
             self.rollCall.safeLog = log
             if let preVoteTerm { self.abstain(through: preVoteTerm) }
         }
-        for sighting in message.report.sightings where self.lostState != nil && !self.hasReached(sighting) {
-            if self.configuration[sighting.node] != nil { self.rollCall.laterMembers.insert(sighting.node) }
+        for sighting in message.report.sightings where self.lostState != nil {
+            self.rollCall.sightings[sighting.node] =
+                self.rollCall.sightings[sighting.node]?.merged(with: sighting) ?? sighting
         }
         guard self.calledMembers.contains(sender) else { return }
         if self.rollCall.answers[sender].map(self.isRecent) != true { self.rollCall.lastArrival = self.now }
@@ -137,9 +138,11 @@ extension Raft {
 
     /// The other members that are voters, or may be voters in a configuration that this node has lost.
     private var calledMembers: [NodeID] {
-        self.configuration.servers.compactMap {
-            $0.id != self.id && ($0.role == .voter || self.rollCall.laterMembers.contains($0.id)) ? $0.id : nil
-        }
+        let later: [NodeID] = self.rollCall.sightings.values.filter {
+            // A node that is missing from the configuration and has no later entry was removed, and has not joined.
+            self.configuration[$0.node] == nil ? $0.index > self.knownCommit : !self.hasReached($0)
+        }.map(\.node)
+        return Set(self.configuration.voters + later).subtracting([self.id]).sorted()
     }
 
     /// An empty directory has nothing newer. But if this node has lost entries too, a voter's was their last copy.
@@ -224,7 +227,8 @@ extension Raft {
         }
     }
 
-    /// The voters for which this node waits, although a majority responds, and none of them has a leader.
+    /// The voters for which this node waits, although a majority responds, and none of them has a leader. The
+    /// configuration of a restored node can lack some of them.
     package var awaitedVoters: [NodeID] {
         let missing: [NodeID] = self.missingVoters
         guard !missing.isEmpty, self.leaderSilence > self.settings.electionTimeout else { return [] }

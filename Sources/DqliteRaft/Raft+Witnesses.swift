@@ -39,11 +39,27 @@ extension Raft {
     /// whose elections ask only the voters that it knows.
     mutating func answerUnknownVoter(_ request: RequestVote) {
         guard request.preVote, request.report.isVoter, !self.configuration.isVoter(request.candidate),
-            self.configurationIndex > .zero, self.role == .follower || self.role == .preCandidate,
-            self.leader == nil || self.leaderSilence > self.settings.electionTimeout, let question = self.question,
+            self.configurationIndex > .zero, self.hasNoLeader, let question = self.question,
             (request.lastLogTerm, request.lastLogIndex) > (question.lastLogTerm, question.lastLogIndex)
         else { return }
         self.send(.requestVote(question), to: request.candidate)
+    }
+
+    /// Asks the members that do not vote on behalf of a restored voter, which may know neither them nor their
+    /// addresses. They then send a pre-vote to all members, for which that voter may wait.
+    mutating func askForRestoredVoter(_ request: RequestVote) {
+        guard request.preVote, request.report.isVoter, request.report.isRestored, self.hasValidVote,
+            self.hasNoLeader, let question = self.question
+        else { return }
+        for server in self.configuration.servers where server.role != .voter {
+            self.send(.requestVote(question), to: server.id)
+        }
+    }
+
+    /// Whether this node has no leader that responds, and has not asked for real votes.
+    private var hasNoLeader: Bool {
+        (self.role == .follower || self.role == .preCandidate)
+            && (self.leader == nil || self.leaderSilence > self.settings.electionTimeout)
     }
 
     /// A pre-vote that says where the durable log ends, or `nil` if this node cannot send one.
@@ -105,7 +121,6 @@ extension Raft {
     mutating func remember(_ sighting: Sighting, hasPulse: Bool = true) {
         guard let server = self.configuration[sighting.node], server.directory == sighting.directory else { return }
         guard let position = self.sightings.firstIndex(where: { $0.node == sighting.node }) else {
-            self.sightings.removeAll { [configuration] in configuration[$0.node] == nil }
             return self.sightings.append(sighting)
         }
         let known = self.sightings[position]
@@ -119,6 +134,10 @@ extension Raft {
 
     /// Remembers the state of this node and, if it is the leader, what its followers have acknowledged.
     mutating func rememberSightings() {
+        // A restored voter would wait for a removed member.
+        self.sightings.removeAll { [membership] sighting in
+            !membership.elements.contains { $0.configuration.servers.contains { $0.id == sighting.node } }
+        }
         self.remember(
             Sighting(
                 node: self.id, directory: self.directory, pulse: self.durablePulse,

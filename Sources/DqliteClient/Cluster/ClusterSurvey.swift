@@ -128,7 +128,7 @@ struct ClusterSurvey: Sendable {
         // A spare receives no configuration.
         let unaware: [String] = best.members.filter { member in
             guard member.role != .spare, let report = self.answer(of: member)?.report else { return false }
-            return report.members.contains { $0.serverID == node.serverID && $0.address != address }
+            return report.members.contains { $0.serverID == node.serverID && ![address, ""].contains($0.address) }
         }.map(\.address)
         guard !unaware.isEmpty else { return nil }
         return "its address \(address) is not recorded yet on \(unaware.joined(separator: " and ")); if it has left "

@@ -117,6 +117,45 @@ import Testing
         }
     }
 
+    /// Node 2 returns from a copy that was made before node 3 joined.
+    @Test(arguments: [false, true]) func voterWithUnknownAddressIsNamedByItsID(resumes: Bool) async throws {
+        let log = RecordedLog()
+        let logger = Logger(label: "test") { _ in log }
+        let migrations = DqliteMigrations([DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")])
+        try await DqliteTestCluster.with(nodes: 2, migrations: migrations, logger: logger) { cluster, client in
+            await cluster.stop(2)
+            var directory = ""
+            try await cluster.start(2) {
+                directory = $0.dataDirectory
+                try? FileManager.default.copyItem(atPath: directory, toPath: directory + ".copy")
+            }
+            try await cluster.start(3)
+            try await client.execute("INSERT INTO t VALUES (1)")
+            try await cluster.waitUntilEqual()
+            let administration = DqliteCluster(members: cluster.addresses, logger: logger)
+            await cluster.stop(3)
+            await cluster.stop(2)
+            try FileManager.default.removeItem(atPath: directory)
+            try FileManager.default.moveItem(atPath: directory + ".copy", toPath: directory)
+            try await cluster.start(2)
+
+            try await eventually {
+                log.events.withLock { $0.contains { "\($0.message)".contains("for node 3, which") } }
+            }
+            let report = try #require(await cluster.node(2)?.report())
+            let samples = try #require(Figure.all.first { $0.label == "dqlite_member_awaited" }).samples(report)
+            #expect(samples.filter { $0.value == 1 }.map(\.member) == ["3"])
+            let status = try await administration.status()
+            #expect(status.summary.contains("for node 3, which") && status.members.allSatisfy(\.warnings.isEmpty))
+            if resumes {
+                #expect(try await administration.resume().map(\.id) == [3])
+            } else {
+                try await cluster.start(3)
+            }
+            #expect(try await client.value("SELECT n FROM t", as: Int.self) == 1)
+        }
+    }
+
     @Test func resumeRefusesWithoutMajority() async throws {
         try await DqliteTestCluster.with(migrations: DqliteMigrations([])) { cluster, _ in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }

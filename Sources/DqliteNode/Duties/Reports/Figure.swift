@@ -24,7 +24,9 @@ struct Figure: Sendable {
     ) {
         self.label = label
         self.help = help
-        self.samples = { $0.members.filter(isIncluded).map { ($0.address, value($0)) } }
+        self.samples = { report in
+            report.members.filter(isIncluded).map { ($0.address.isEmpty ? "\($0.id)" : $0.address, value($0)) }
+        }
     }
 
     static let all: [Figure] = [
@@ -101,7 +103,7 @@ struct Figure: Sendable {
             member: { Double($0.lag) }),
         Figure(
             label: "dqlite_member_awaited", "1 if this node does not vote until a member responds",
-            of: { $0.role == .voter }, member: { $0.awaited ? 1 : 0 }),
+            of: { $0.role == .voter || $0.awaited }, member: { $0.awaited ? 1 : 0 }),
     ]
 
     private static func settingsChecksum(_ report: NodeReport) -> Double? {

@@ -20,7 +20,8 @@ extension RaftCore {
         let awaited: [Configuration.Server] = self.awaitedVoters
         if !awaited.isEmpty { report.problem = "it waits \(awaited.waitAdvice)" }
         let peers = self.raft.peers
-        report.members = self.raft.configuration.servers.map { server in
+        let unknown: [Configuration.Server] = awaited.filter { self.raft.configuration[$0.id] == nil }
+        report.members = (self.raft.configuration.servers + unknown).map { server in
             var member = MemberReport(
                 serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
             member.awaitsVote = server.awaitsVote

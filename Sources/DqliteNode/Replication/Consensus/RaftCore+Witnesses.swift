@@ -18,7 +18,12 @@ extension RaftCore {
     private static let reminderInterval = Duration.seconds(600)
 
     /// The voters without which this node does not vote.
-    var awaitedVoters: [Configuration.Server] { self.raft.awaitedVoters.compactMap { self.raft.configuration[$0] } }
+    var awaitedVoters: [Configuration.Server] { self.raft.awaitedVoters.map(self.voter) }
+
+    /// A restored node does not know the address of a member that has joined after its copy was made.
+    private func voter(_ id: NodeID) -> Configuration.Server {
+        self.raft.configuration[id] ?? Configuration.Server(id: id, address: "", role: .standBy)
+    }
 
     /// During its first election timeout, a node without a leader asks the others whether they have seen its directory
     /// in a later state. A voter that starts no elections keeps asking, so that it learns which voters are missing, and
@@ -61,7 +66,7 @@ extension RaftCore {
 
     mutating func resume(_ done: @escaping Done) {
         do throws(ResumeRefusal) {
-            let absent: [Configuration.Server] = try self.raft.resume().compactMap { self.raft.configuration[$0] }
+            let absent: [Configuration.Server] = try self.raft.resume().map(self.voter)
             if !absent.isEmpty { self.actions.notices.append(.resumed(absent)) }
             self.actions.done.append { done(.success(())) }
         } catch {
@@ -77,7 +82,9 @@ extension RaftCore {
 }
 
 extension [Configuration.Server] {
-    var names: String { self.map { "node \($0.id) at \($0.address)" }.joined(separator: " and ") }
+    var names: String {
+        self.map { $0.address.isEmpty ? "node \($0.id)" : "node \($0.id) at \($0.address)" }.joined(separator: " and ")
+    }
 
     /// The advice in the log and the report of a node that waits for these voters.
     var waitAdvice: String {
