@@ -21,7 +21,8 @@ package struct DataReport: Hashable, Sendable {
     package var sightings: [Sighting] = []
     /// The durable pulse of the sender, or `nil` if its release has none. Its sightings then have none either.
     package var pulse: UInt64?
-    /// Whether the sender is a voter in its own configuration, which may be newer than that of the receiver.
+    /// Whether the sender is a voter in its own configuration, which may be newer than that of the receiver. A
+    /// demotion counts once the sender knows that it is committed.
     package var isVoter = false
     /// Whether the sender is about to stop, keeps its pulse, and asks the leader for two more.
     package var isStopping = false

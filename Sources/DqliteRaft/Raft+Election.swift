@@ -40,14 +40,16 @@ extension Raft {
         self.campaign(.preVote)
     }
 
+    /// Whether this node is a voter in at least one configuration that may be in use. The cluster may need a node to
+    /// commit its own removal (thesis 4.2.2).
+    var mayBeVoter: Bool { self.membership.elements.contains { $0.configuration.isVoter(self.id, in: self.directory) } }
+
     /// Whether this node may become a candidate.
     ///
-    /// It must be a voter in at least one configuration that may be in use. A node whose removal is not committed yet
-    /// remains eligible, because the cluster may need it to commit that change (thesis 4.2.2). In addition, its storage
-    /// must work, its whole log must be durable, it must not be installing a snapshot, and rule 47 must allow it.
+    /// Its storage must work, its whole log must be durable, it must not be installing a snapshot, and rule 47 must
+    /// allow it.
     var mayCampaign: Bool {
-        self.membership.elements.contains { $0.configuration.isVoter(self.id, in: self.directory) }
-            && self.log.durableIndex == self.log.lastIndex && self.installing == nil
+        self.mayBeVoter && self.log.durableIndex == self.log.lastIndex && self.installing == nil
             && !self.storageHasFailed && !self.isWaiting && self.term.rawValue < Self.maximum
             && self.maySupport(index: self.log.lastIndex, term: self.log.lastTerm)
     }

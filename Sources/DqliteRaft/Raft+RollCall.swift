@@ -16,6 +16,7 @@ struct RollCall: Sendable {
         var term = Term.zero
         /// Whether it responds as no voter, for example from another directory than the one that has its vote.
         var isEmpty = false
+        var directory: DirectoryID?
     }
 
     var answers: [NodeID: Answer] = [:]
@@ -87,6 +88,7 @@ extension Raft {
         var isVoter: Bool = message.report.isVoter
         var log: RollCall.LogEnd?
         var preVoteTerm: Term?
+        var directory: DirectoryID?
         switch message {
         case .appendEntries(let request):
             // A log with any entry of this term has all that were committed earlier. The leader's sightings cover the
@@ -94,11 +96,13 @@ extension Raft {
             isVoter = true
             log = RollCall.LogEnd(term: request.term, index: .zero)
         case .requestVote(let request):
+            directory = request.directory
             isVoter = isVoter || self.configuration.isVoter(sender, in: request.directory)
             guard isVoter, request.lastLogTerm < request.term else { break }
             log = RollCall.LogEnd(term: request.lastLogTerm, index: request.lastLogIndex)
             if request.preVote { preVoteTerm = Term(request.term.rawValue - 1) }
         case .requestVoteResult(let result):
+            directory = result.directory
             isVoter = isVoter || self.configuration.isVoter(sender, in: result.directory)
         case .appendEntriesResult, .installSnapshot, .timeoutNow: return
         }
@@ -119,6 +123,7 @@ extension Raft {
         var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
         answer.heard = self.now
         answer.isEmpty = !isVoter
+        answer.directory = directory
         if let log, let preVoteTerm {
             // Each pre-vote is a bound, and the lowest one excludes the fewest candidates.
             answer.log = min(log, answer.log ?? log)
@@ -149,8 +154,10 @@ extension Raft {
     private var unansweredVoters: [NodeID] {
         self.calledMembers.filter { member in
             let answer: RollCall.Answer? = self.rollCall.answers[member]
-            let mayBeEmpty: Bool = self.lostState == nil || !self.configuration.isVoter(member)
-            return answer?.log == nil && !(answer?.isEmpty == true && mayBeEmpty)
+            // Only the directory that was seen can say that the member has not become a voter.
+            let isNonVoter: Bool =
+                !self.configuration.isVoter(member) && answer?.directory == self.rollCall.sightings[member]?.directory
+            return answer?.log == nil && !(answer?.isEmpty == true && (self.lostState == nil || isNonVoter))
         }
     }
 
@@ -207,9 +214,9 @@ extension Raft {
         return self.formsMajority(with: others) ? others : responding
     }
 
+    /// An answer can be from a voter that an old configuration lacks. The election still needs a real majority.
     private func formsMajority(with answers: [NodeID: RollCall.Answer]) -> Bool {
-        Quorum.isMajority(
-            answers.keys.count { self.configuration.isVoter($0) } + 1, of: self.configuration.voters.count)
+        Quorum.isMajority(answers.count + 1, of: self.configuration.voters.count)
     }
 
     /// The voters that may have newer data than this node and those that respond.

@@ -48,7 +48,8 @@ extension Raft {
     /// Asks the members that do not vote on behalf of a restored voter, which may know neither them nor their
     /// addresses. They then send a pre-vote to all members, for which that voter may wait.
     mutating func askForRestoredVoter(_ request: RequestVote) {
-        guard request.preVote, request.report.isVoter, request.report.isRestored, self.hasValidVote,
+        guard request.preVote, request.report.isRestored, self.configuration.isVoter(request.candidate),
+            self.hasValidVote,
             self.hasNoLeader, let question = self.question
         else { return }
         for server in self.configuration.servers where server.role != .voter {
@@ -159,9 +160,11 @@ extension Raft {
         report.isRestored = self.isRestored
         report.sightings = self.sightings
         report.pulse = self.durablePulse
-        report.isVoter = self.configuration.isVoter(self.id, in: self.directory)
+        report.isVoter = self.mayBeVoter
         // The two pulses must follow the last one that this node has.
-        report.isStopping = self.departure != nil && report.isVoter && self.pulse.taken == self.durablePulse
+        report.isStopping =
+            self.departure != nil && self.configuration.isVoter(self.id, in: self.directory)
+            && self.pulse.taken == self.durablePulse
         for position in self.outbox.indices {
             if case .appendEntries = self.outbox[position].message {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait

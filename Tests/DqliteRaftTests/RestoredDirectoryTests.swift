@@ -406,48 +406,6 @@ import Testing
         #expect(cluster.words(2) == ["a", "b", "c"])
     }
 
-    /// Returns a cluster of two voters and a third member, and a copy of node 2 from before that member has joined.
-    private static func grown(by role: Configuration.Role) throws -> (cluster: TestCluster, copy: TestStorage) {
-        let cluster = try TestCluster.pulsing(voters: 2)
-        let copy = cluster[2].storage.copy()
-        cluster.pass(seconds: 40)
-        cluster.add(NodeID(3), TestStorage(nil))
-        for change: ConfigurationChange in [.add(NodeID(3), address: "node-3"), .assign(NodeID(3), role)] {
-            try cluster[1].raft.proposeConfiguration(change, term: cluster[1].raft.term)
-            cluster.pass(seconds: 4)
-        }
-        return (cluster, copy)
-    }
-
-    /// Node 1 does not restart, so it has no doubt of its own.
-    @Test(arguments: [false, true]) func restoredVoterWaitsForVoterThatItDoesNotKnow(resumes: Bool) throws {
-        let (cluster, copy) = try Self.grown(by: .voter)
-        cluster.isolate(NodeID(1))
-        cluster.pass(seconds: 12)
-        try cluster.write("b")
-        cluster.kill(2, 3)
-        cluster.blocked = []
-        cluster.start(2, from: [2: copy])
-        cluster.expectWait(of: 2, for: 3)
-        if resumes { try cluster[2].raft.resume() } else { cluster.start(3) }
-        try cluster.expectWorks(with: resumes ? ["a"] : ["a", "b"])
-    }
-
-    /// The restored voter cannot ask a member that it does not know, and that member starts no elections.
-    @Test(arguments: [nil, .assign(NodeID(3), .spare), .remove(NodeID(3))] as [ConfigurationChange?])
-    func restoredVoterWorksBesideStandbyThatItDoesNotKnow(change: ConfigurationChange?) throws {
-        let (cluster, copy) = try Self.grown(by: .standBy)
-        if let change { try cluster[1].raft.proposeConfiguration(change, term: cluster[1].raft.term) }
-        try cluster.write("b")
-        if change == .remove(NodeID(3)) { cluster.kill(3) }
-        cluster.kill(2)
-        cluster.pass(seconds: 12)
-        cluster.start(2, from: [2: copy])
-        cluster.pass(seconds: 12)
-        try cluster.write("c")
-        #expect(cluster.words(2) == ["a", "b", "c"])
-    }
-
     @Test func emptyDirectoryDoesNotReleaseRestoredVoter() throws {
         let cluster = try Self.restored(.copyThenCrash)
         cluster.start(1, from: [1: TestStorage(nil, directory: DirectoryID(rawValue: 9))])

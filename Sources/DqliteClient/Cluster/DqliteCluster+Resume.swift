@@ -14,7 +14,14 @@ extension DqliteCluster {
         var (status, answers) = try await self.survey()
         guard status.leader == nil else { return [] }
         let awaited: Set<UInt64> = answers.reduce(into: []) { $0.formUnion($1.awaited) }
-        let absent: [DqliteClusterStatus.Member] = status.members.filter { awaited.contains($0.id) }
+        var absent: [DqliteClusterStatus.Member] = status.members.filter { awaited.contains($0.id) }
+        // A restored node can wait for a voter that the cluster has removed since.
+        for voter in answers.flatMap(\.report.members) where voter.awaited {
+            guard !absent.contains(where: { $0.id == voter.serverID }) else { continue }
+            var removed = DqliteClusterStatus.Member(id: voter.serverID, address: voter.address, role: .voter)
+            removed.health = .down
+            absent.append(removed)
+        }
         guard !absent.isEmpty else {
             throw DqliteError(.noLeader, reason: "no node waits for an absent voter. \(status.summary)")
         }

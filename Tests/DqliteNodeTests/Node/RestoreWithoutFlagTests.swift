@@ -30,13 +30,35 @@ import Testing
         }
     }
 
+    private static let migrations = DqliteMigrations([
+        DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")
+    ])
+
+    /// Restarts node 2, and copies its directory meanwhile. Returns the path of the original.
+    private static func copyOfSecondNode(in cluster: DqliteTestCluster) async throws -> String {
+        await cluster.stop(2)
+        var directory = ""
+        try await cluster.start(2) {
+            directory = $0.dataDirectory
+            #expect(throws: Never.self) {
+                try FileManager.default.copyItem(atPath: directory, toPath: directory + ".copy")
+            }
+        }
+        return directory
+    }
+
+    private static func restoreSecondNode(in cluster: DqliteTestCluster, at directory: String) async throws {
+        try FileManager.default.removeItem(atPath: directory)
+        try FileManager.default.moveItem(atPath: directory + ".copy", toPath: directory)
+        try await cluster.start(2)
+    }
+
     /// Node 3 stops. Nodes 1 and 2 store row 2 and fail. Node 2 is restored, and starts beside node 3.
     private func withWait(copiesFirst: Bool, _ body: (Scene) async throws -> Void) async throws {
         let log = RecordedLog()
         let logger = Logger(label: "test") { _ in log }
         let paths = Mutex<[UInt64?: String]>([:])
-        let migrations = DqliteMigrations([DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")])
-        try await DqliteTestCluster.with(migrations: migrations, logger: logger) { configuration in
+        try await DqliteTestCluster.with(migrations: Self.migrations, logger: logger) { configuration in
             paths.withLock { [configuration] in $0[configuration.id] = configuration.dataDirectory }
         } _: { cluster, client in
             let directories = try [1, 2, 3].map { (id: UInt64) in try #require(paths.withLock { $0[id] }) }
@@ -56,9 +78,7 @@ import Testing
             try await cluster.waitUntilEqual()
             cluster.kill(1)
             await cluster.stop(2)
-            try files.removeItem(atPath: directory)
-            try files.moveItem(atPath: directory + ".copy", toPath: directory)
-            try await cluster.start(2)
+            try await Self.restoreSecondNode(in: cluster, at: directory)
             try await cluster.start(3)
 
             let administration = DqliteCluster(members: addresses, logger: logger)
@@ -121,23 +141,16 @@ import Testing
     @Test(arguments: [false, true]) func voterWithUnknownAddressIsNamedByItsID(resumes: Bool) async throws {
         let log = RecordedLog()
         let logger = Logger(label: "test") { _ in log }
-        let migrations = DqliteMigrations([DqliteMigration("0001_t", sql: "CREATE TABLE t (n INTEGER PRIMARY KEY)")])
-        try await DqliteTestCluster.with(nodes: 2, migrations: migrations, logger: logger) { cluster, client in
-            await cluster.stop(2)
-            var directory = ""
-            try await cluster.start(2) {
-                directory = $0.dataDirectory
-                try? FileManager.default.copyItem(atPath: directory, toPath: directory + ".copy")
-            }
+        try await DqliteTestCluster.with(nodes: 2, migrations: Self.migrations, logger: logger) { cluster, client in
+            let directory = try await Self.copyOfSecondNode(in: cluster)
             try await cluster.start(3)
             try await client.execute("INSERT INTO t VALUES (1)")
             try await cluster.waitUntilEqual()
             let administration = DqliteCluster(members: cluster.addresses, logger: logger)
             await cluster.stop(3)
             await cluster.stop(2)
-            try FileManager.default.removeItem(atPath: directory)
-            try FileManager.default.moveItem(atPath: directory + ".copy", toPath: directory)
-            try await cluster.start(2)
+            try await cluster.waitUntil { !$0.isServing }
+            try await Self.restoreSecondNode(in: cluster, at: directory)
 
             try await eventually {
                 log.events.withLock { $0.contains { "\($0.message)".contains("for node 3, which") } }
@@ -152,6 +165,25 @@ import Testing
             } else {
                 try await cluster.start(3)
             }
+            #expect(try await client.value("SELECT n FROM t", as: Int.self) == 1)
+        }
+    }
+
+    @Test func resumeGivesUpVoterThatWasRemovedAfterTheCopy() async throws {
+        try await DqliteTestCluster.with(migrations: Self.migrations) { cluster, client in
+            let directory = try await Self.copyOfSecondNode(in: cluster)
+            let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            let administration = DqliteCluster(members: Array(cluster.addresses.prefix(2)), logger: logger)
+            await cluster.stop(3)
+            try await administration.remove(3)
+            try await client.execute("INSERT INTO t VALUES (1)")
+            try await cluster.waitUntilEqual()
+            await cluster.stop(2)
+            // A leader would bring the copy up to date.
+            try await cluster.waitUntil { !$0.isServing }
+            try await Self.restoreSecondNode(in: cluster, at: directory)
+            try await eventually { try await administration.status().summary.contains("for node 3 at") }
+            #expect(try await administration.resume().map(\.id) == [3])
             #expect(try await client.value("SELECT n FROM t", as: Int.self) == 1)
         }
     }
