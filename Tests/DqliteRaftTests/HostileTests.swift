@@ -65,7 +65,9 @@ import Testing
     }
 
     /// Random messages never decrease the term or the commit index, and the indexes of the log stay consistent.
-    @Test(arguments: 1...40 as ClosedRange<UInt64>) func randomMessagesKeepIndexesConsistent(seed: UInt64) {
+    @Test(arguments: 1...sized(12, full: 40) as ClosedRange<UInt64>) func randomMessagesKeepIndexesConsistent(
+        seed: UInt64
+    ) {
         var random = SeededRandom(seed: seed)
         let cluster = TestCluster(voters: 3, logs: [1: [1, 2], 2: [1, 2], 3: [1]])
         if seed % 2 == 0 { cluster.elect(1) }

@@ -25,7 +25,7 @@ import Testing
     /// The reference applies the rules of figure 2 to an array of terms.
     @Test func followerLogMatchesReference() {
         var random = SeededRandom(seed: 13)
-        for _ in 0..<2_000 {
+        for _ in 0..<sized(500, full: 2_000) {
             var terms: [UInt64] = [1]
             for _ in 0..<random.next() % 8 { terms.append(terms.last! + (random.next() % 3 == 0 ? 1 : 0)) }
             let cluster = TestCluster(voters: 3, logs: [2: Array(terms.dropFirst())])

@@ -107,7 +107,7 @@ final class JobProgressTests: Sendable {
             """)
     }
 
-    @Test(arguments: Way.allCases, ["job", "jobs"])
+    @Test(arguments: Way.allCases, sampled(["job", "jobs"]))
     func jobThatChangesAnUnselectedColumnCatchesUp(way: Way, table: String) async throws {
         let work = self.work { database, _, _ in
             try await way.run("UPDATE \(table) SET due = due + 1", on: database)
@@ -174,7 +174,7 @@ final class JobProgressTests: Sendable {
     }
 
     /// Each of two rows is done after some runs. The query selects `text`, but not `due`.
-    @Test(arguments: ["text = text || 'x'", "due = due - 1"], [(16, 0), (17, 2), (35, 2)])
+    @Test(arguments: sampled(["text = text || 'x'", "due = due - 1"]), [(16, 0), (17, 2), (35, 2)])
     func rowThatKeepsRunningLogsOneWarning(change: String, expected: (runs: Int, warnings: Int)) async throws {
         let work = self.work { database, id, _ in
             try await database.execute("UPDATE job SET \(unescaped: change) WHERE id = \(id)")

@@ -70,7 +70,7 @@ import UntidyPrograms
 
     @Test func callersOfRandomProgramsAreToldTheTruth() async throws {
         let (first, count) = (
-            Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? sized(40, full: 3000)
+            Self.variable("FIRST_PROGRAM") ?? 1, Self.variable("PROGRAM_COUNT") ?? sized(20, full: 3000)
         )
         var (seeds, counts) = ((first..<first + count)[...], [String: Int]())
         while !seeds.isEmpty {

@@ -105,6 +105,7 @@ private final class ByteLimit: ChannelInboundHandler {
             let members = addresses.indices.map { index in
                 var configuration = DqliteNodeConfiguration(
                     address: addresses[index], dataDirectory: "\(path)/\(index)")
+                configuration.shrinkLog()
                 configuration.start = start(index, addresses)
                 if case .members = configuration.start {} else { configuration.id = UInt64(index + 1) }
                 return Member(configuration)

@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import ServiceLifecycle
 import TestSupport
+import TestTraits
 import Testing
 
 @testable import DqliteNode
@@ -52,6 +53,7 @@ func withNode(
 ) async throws {
     var configuration = DqliteNodeConfiguration(
         address: .hostname("127.0.0.1", port: 0), dataDirectory: directory)
+    configuration.shrinkLog()
     change(&configuration)
     let logger = logger ?? Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     let node = DqliteNode(configuration: configuration, logger: logger)
@@ -63,6 +65,11 @@ func withNode(
         await group.triggerGracefulShutdown()
         try await tasks.waitForAll()
     }
+}
+
+extension DqliteNodeConfiguration {
+    /// Makes the log's files small, except at full size. A node that restarts reads them to their end.
+    mutating func shrinkLog() { self.storage.logSegmentSize = sized(4 << 20, full: self.storage.logSegmentSize) }
 }
 
 /// Keeps NIO's receive buffers on their event loop. NIO reuses one when its count of references shows that other

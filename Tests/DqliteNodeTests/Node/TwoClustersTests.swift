@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func oldNodesThatStartGiveWay(hasOtherList: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func oldNodesThatStartGiveWay(hasOtherList: Bool) async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             for node in nodes { await node.stop() }

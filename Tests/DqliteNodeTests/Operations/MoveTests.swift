@@ -75,7 +75,9 @@ import Testing
     }
 
     /// The new machine fails, the operator removes its member, and both machines return.
-    @Test(arguments: [false, true]) func abandonedDirectoryOfARemovedMemberHasNoVote(usesJoin: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func abandonedDirectoryOfARemovedMemberHasNoVote(usesJoin: Bool)
+        async throws
+    {
         try await self.withCopies { nodes in
             let (old, moved) = (nodes[2], nodes[3])
             try await moved.restart()
@@ -93,7 +95,9 @@ import Testing
         }
     }
 
-    @Test(arguments: Occupant.allCases) func moveIsRecordedWhateverHasTheOldAddress(occupant: Occupant) async throws {
+    @Test(arguments: sampled(Occupant.allCases)) func moveIsRecordedWhateverHasTheOldAddress(occupant: Occupant)
+        async throws
+    {
         try await self.withCopies { nodes in
             let (old, moved) = (nodes[2], nodes[3])
             try await occupant.occupy(old.configuration.address, movedTo: moved.configuration.address) {
@@ -196,7 +200,7 @@ import Testing
     }
 
     /// The old directory starts at its old address, or at a new one too. It never meets the new one.
-    @Test(arguments: [2, 4]) func oldDirectoryElectsNoVoterThatLacksWrites(old: Int) async throws {
+    @Test(arguments: sampled([2, 4])) func oldDirectoryElectsNoVoterThatLacksWrites(old: Int) async throws {
         try await self.withCopies { nodes in
             let (current, stale, moved, old) = (nodes[0], nodes[1], nodes[3], nodes[old])
             try await moved.restart()

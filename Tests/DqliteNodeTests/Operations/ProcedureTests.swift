@@ -90,7 +90,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func movesNode() async throws {
+    @Test(.fullSizeOnly) func movesNode() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, 2, 3)
             try await cluster.fill()
@@ -216,7 +216,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func survivesLostDiskOldCopyAndNewAddress() async throws {
+    @Test(.fullSizeOnly) func survivesLostDiskOldCopyAndNewAddress() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, 2, 3)
             try await cluster.fill()

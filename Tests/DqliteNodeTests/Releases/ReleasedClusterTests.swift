@@ -13,7 +13,7 @@ import Testing
 struct ReleasedClusterTests {
     @Test(
         arguments: RecordedCluster.releases,
-        ["single-stopped", "cluster-killed"] + sized([], full: ["single-killed", "cluster-stopped", "snapshot"]))
+        ["cluster-killed"] + sized([], full: ["single-stopped", "single-killed", "cluster-stopped", "snapshot"]))
     func nodesStartWithAllRows(release: String, name: String) async throws {
         try await RecordedCluster.with(release, name) { cluster in
             try await cluster.run(cluster.ids.reversed()) { try await cluster.checkRows(on: $0) }
@@ -40,7 +40,7 @@ struct ReleasedClusterTests {
         }
     }
 
-    @Test(arguments: RecordedCluster.releases)
+    @Test(arguments: sampled(RecordedCluster.releases))
     func memberReturnsAfterLosingItsData(release: String) async throws {
         try await RecordedCluster.with(release, "cluster-stopped") { cluster in
             try FileManager.default.removeItem(atPath: cluster.directory(3))
