@@ -1,7 +1,9 @@
 """Greenlets that share a connection. The patch of gevent cannot be undone, so they run in a process of their own."""
 
+import os
 import subprocess
 import sys
+import unittest
 
 from support import PATIENCE, NodeTest
 
@@ -53,6 +55,7 @@ attempt(5, connection.write, lambda c: c.execute("INSERT INTO t VALUES (5)"))
 """
 
 
+@unittest.skipIf("ASAN_OPTIONS" in os.environ, "greenlets copy the stack, which the address sanitizer reports")
 class Greenlets(NodeTest):
     def test_each_successful_call_is_stored(self):
         for order, expected in ("connect first", [5]), ("patch first", [1, 2, 3, 4, 5, 6]):
