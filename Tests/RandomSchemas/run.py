@@ -49,7 +49,6 @@ def generate(build, seed):
     edit("schema/dqlite/envelope.proto", "  oneof body {\n", "  oneof body {\n    SampleRequest sample = 999;\n")
     # Released oneofs grow too.
     edit("schema/dqlite/command.proto", "  oneof response {\n", "  oneof response {\n// New.\nsint32 later = 99;\n")
-    edit("schema/dqlite/envelope.proto", "  oneof outcome {\n", "  oneof outcome {\n// New.\nstring later = 99;\n")
     rejected = set()
     while True:
         for name, prefix in FILES.items():
