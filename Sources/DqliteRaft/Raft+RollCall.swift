@@ -144,7 +144,7 @@ extension Raft {
     /// The other members that are voters, or may be voters in a configuration that this node has lost.
     private var calledMembers: [NodeID] {
         let later: [NodeID] = self.rollCall.sightings.values.filter {
-            // A node that is missing from the configuration and has no later entry was removed, and has not joined.
+            // An unknown node with later entries has joined since. One without them was removed earlier.
             self.configuration[$0.node] == nil ? $0.index > self.knownCommit : !self.hasReached($0)
         }.map(\.node)
         return Set(self.configuration.voters + later).subtracting([self.id]).sorted()
