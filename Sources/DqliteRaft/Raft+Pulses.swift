@@ -175,14 +175,12 @@ extension Raft {
         self.advancePulse()
     }
 
-    /// The voters that are expected to keep running.
+    /// The voters that are expected to keep running. A silent one counts, because it may only have stalled.
     private var stayingVoters: [NodeID] {
         self.configuration.voters.filter { voter in
             if voter == self.id { return self.departure == nil }
             let peer: Progress? = self.leadership?.peers.first { $0.id == voter }
-            let isSilent: Bool =
-                peer?.acknowledgedRoundStart.map { self.now - $0 > self.settings.electionTimeout } == true
-            return self.absences[voter] == nil && !isSilent && peer?.lostInRound == nil
+            return self.absences[voter] == nil && peer?.lostInRound == nil
         }
     }
 

@@ -56,6 +56,19 @@ import Testing
         #expect(cluster.stop(3) == cluster.settings.electionTicks)
     }
 
+    /// The leader cannot tell whether a silent voter has failed or will continue.
+    @Test func stopWaitsForVoterThatHasStalled() throws {
+        let cluster = try TestCluster.pulsing()
+        cluster.isolate(NodeID(2))
+        cluster.run(ticks: cluster.settings.electionTicks * 2)
+        cluster[3].raft.prepareToStop()
+        cluster.run(ticks: 2)
+        #expect(!cluster[3].raft.mayStop)
+        cluster.blocked = []
+        cluster.run(ticks: 4)
+        #expect(cluster[3].raft.mayStop && cluster[2].raft.durablePulse >= cluster[3].raft.durablePulse + 2)
+    }
+
     @Test func olderLeaderMakesWitnessesUnnecessary() throws {
         let cluster = try TestCluster.pulsing()
         cluster.stop(3)

@@ -17,13 +17,6 @@ extension Cluster {
     /// The residual of rule 47: two pulses, with the drift of the clocks and the time for their messages.
     private var residual: VirtualTime { VirtualTime(self.plan.raft.pulseInterval * 2.2) + self.timeout * 3 }
 
-    /// Whether a healthy voter always responds to a heartbeat within an election timeout of the previous one. A leader
-    /// can otherwise take it for absent, and let another voter stop at once, because no majority seems to stay.
-    private var votersLookPresent: Bool {
-        let pause = VirtualTime(self.plan.raft.tickInterval * (self.plan.raft.heartbeatTicks + 1))
-        return pause + self.plan.network.delay.upperBound * 2 <= self.timeout
-    }
-
     /// Runs one drill, and lets all machines start again. Call this while the clients are idle.
     ///
     /// - Returns: `false` if the cluster does not suit a drill.
@@ -108,7 +101,7 @@ extension Cluster {
         self.wait(self.timeout * 6)
     }
 
-    /// - Returns: `false` if a clean stop counts as a crash, because it has taken so long, or the network is too slow.
+    /// - Returns: `false` if a clean stop has taken so long that it counts as a crash.
     private func leave(_ hosts: [Host], by departure: Departure) -> Bool {
         for host in hosts {
             self.trace(host.id, "leaves: \(departure)")
@@ -127,9 +120,7 @@ extension Cluster {
                 self.wait("node \(host.id) does not stop") { duration != nil }
                 // A leader whose transfer has failed leaves no majority that works.
                 let hasLeader: Bool = self.hosts.contains { $0.node?.leadingTerm != nil }
-                guard let duration, duration * 10 < self.timeout * 9, hasLeader, self.votersLookPresent else {
-                    return false
-                }
+                guard let duration, duration * 10 < self.timeout * 9, hasLeader else { return false }
             }
         }
         return true
