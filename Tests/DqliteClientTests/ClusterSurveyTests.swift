@@ -27,6 +27,24 @@ import Testing
         return try #require(survey.status)
     }
 
+    /// Node 2 is restored, and waits for node 3, which the newer configuration of node 1 lacks.
+    @Test func awaitedVoterIsAskedEvenIfItIsNoMember() throws {
+        var survey = ClusterSurvey()
+        func answer(_ id: UInt64, members: ClosedRange<UInt64>, commitIndex: UInt64) {
+            var report = NodeReport()
+            (report.serverID, report.commitIndex) = (id, commitIndex)
+            report.members = members.map { MemberReport(serverID: $0, address: "db\($0):9001", role: .voter) }
+            if id == 2 { report.members[2].awaited = true }
+            survey.answers.append(.init(address: .hostname("db\(id)", port: 9001), report: report))
+        }
+        answer(1, members: 1...2, commitIndex: 9)
+        answer(2, members: 1...3, commitIndex: 5)
+        #expect(survey.unasked == [.hostname("db3", port: 9001)])
+        #expect(survey.awaitedVoters.map(\.health) == [.down])
+        answer(3, members: 1...3, commitIndex: 7)
+        #expect(survey.awaitedVoters.map(\.id) == [3] && survey.awaitedVoters.map(\.health) == [.disconnected])
+    }
+
     @Test func memberIsFoundByEachFormOfItsAddress() throws {
         let status = try self.status { _ in }
         #expect(["db2:9001", "[db2]:9001", "2", "db2"].map { status.member(named: $0)?.id } == [2, 2, 2, nil])

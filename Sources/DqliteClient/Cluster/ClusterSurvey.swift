@@ -10,6 +10,9 @@ struct ClusterSurvey: Sendable {
         /// Whether the caller has named the address, rather than a member.
         var isGiven = false
 
+        /// The IDs of the voters for which the node waits.
+        var awaited: Set<UInt64> { Set(self.report.members.filter(\.awaited).map(\.serverID)) }
+
         func isFrom(_ member: MemberReport, in cluster: UInt64) -> Bool {
             let number = self.report.clusterNumber
             // A node with a damaged identity does not know its ID.
@@ -51,9 +54,25 @@ struct ClusterSurvey: Sendable {
             .map { (known[0].address, $0.address) }
     }
 
-    /// The addresses of the members that have not been asked yet.
+    /// The members, and then the awaited voters that ``best`` lacks, for example because they were removed since.
+    private var membersAndAwaited: [MemberReport] {
+        var members: [MemberReport] = self.best?.report.members ?? []
+        for voter in self.answers.flatMap(\.report.members) where voter.awaited {
+            if !members.contains(where: { $0.serverID == voter.serverID }) { members.append(voter) }
+        }
+        return members
+    }
+
+    /// The voters for which any node waits.
+    var awaitedVoters: [DqliteClusterStatus.Member] {
+        guard let best = self.best?.report else { return [] }
+        let awaited = Set(self.answers.flatMap(\.awaited))
+        return self.membersAndAwaited.filter { awaited.contains($0.serverID) }.map { self.member($0, best) }
+    }
+
+    /// The addresses of the members and awaited voters that have not been asked yet.
     var unasked: [DqliteAddress] {
-        (self.best?.report.members ?? []).filter { self.answer(of: $0) == nil }
+        self.membersAndAwaited.filter { self.answer(of: $0) == nil }
             .compactMap { DqliteAddress($0.address) }
             .filter { address in self.failures[address] == nil && !self.answers.contains { $0.address == address } }
     }

@@ -11,17 +11,10 @@ extension DqliteCluster {
     ///   responds to this call with its data.
     @discardableResult
     public func resume() async throws(DqliteError) -> [DqliteClusterStatus.Member] {
-        var (status, answers) = try await self.survey()
+        var (status, survey) = try await self.survey()
         guard status.leader == nil else { return [] }
-        let awaited: Set<UInt64> = answers.reduce(into: []) { $0.formUnion($1.awaited) }
-        var absent: [DqliteClusterStatus.Member] = status.members.filter { awaited.contains($0.id) }
-        // A restored node can wait for a voter that the cluster has removed since.
-        for voter in answers.flatMap(\.report.members) where voter.awaited {
-            guard !absent.contains(where: { $0.id == voter.serverID }) else { continue }
-            var removed = DqliteClusterStatus.Member(id: voter.serverID, address: voter.address, role: .voter)
-            removed.health = .down
-            absent.append(removed)
-        }
+        let absent: [DqliteClusterStatus.Member] = survey.awaitedVoters
+        let awaited = Set(absent.map(\.id))
         guard !absent.isEmpty else {
             throw DqliteError(.noLeader, reason: "no node waits for an absent voter. \(status.summary)")
         }
@@ -35,20 +28,15 @@ extension DqliteCluster {
         // Several nodes can wait, and one that has just started does not say so yet.
         while status.leader == nil {
             guard ContinuousClock.now < end else { throw DqliteError(.noLeader, reason: status.summary) }
-            for answer in answers where !answer.awaited.isEmpty && answer.awaited.isSubset(of: awaited) {
+            for answer in survey.answers where !answer.awaited.isEmpty && answer.awaited.isSubset(of: awaited) {
                 // Without a leader, the configuration can have old addresses, so use the one that has answered.
                 try await self.withConnection(to: answer.address) { connection throws(DqliteError) in
                     _ = try await connection.ask(ResumeClusterRequest(), .defaults)
                 }
             }
             do { try await Task.sleep(for: .milliseconds(100)) } catch { throw DqliteError(.cancelled) }
-            (status, answers) = try await self.survey()
+            (status, survey) = try await self.survey()
         }
         return absent
     }
-}
-
-extension ClusterSurvey.Answer {
-    /// The IDs of the voters for which the node waits.
-    fileprivate var awaited: Set<UInt64> { Set(self.report.members.filter(\.awaited).map(\.serverID)) }
 }

@@ -53,7 +53,7 @@ public struct DqliteCluster: Sendable {
     public func status() async throws(DqliteError) -> DqliteClusterStatus { try await self.survey().status }
 
     /// Returns the status, and the answers from which it follows.
-    func survey() async throws(DqliteError) -> (status: DqliteClusterStatus, answers: [ClusterSurvey.Answer]) {
+    func survey() async throws(DqliteError) -> (status: DqliteClusterStatus, survey: ClusterSurvey) {
         var survey = ClusterSurvey()
         await self.ask(self.addresses, areGiven: true, &survey)
         if let (one, other) = survey.conflict {
@@ -72,7 +72,7 @@ public struct DqliteCluster: Sendable {
             await self.ask([leader], &survey)
         }
         if Task.isCancelled { throw DqliteError(.cancelled) }
-        if let status = survey.status { return (status, survey.answers) }
+        if let status = survey.status { return (status, survey) }
         let causes = self.addresses.map { address in
             let wait = survey.answers.first { $0.address == address && $0.report.waiting }?.report.problem
             return "\n  \(address): \(survey.failures[address] ?? wait ?? "it is not in a cluster yet")"
