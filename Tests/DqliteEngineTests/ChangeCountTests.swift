@@ -56,7 +56,7 @@ import Testing
         try session.exec(Self.update)
         try session.exec("INSERT INTO job VALUES (1), (2)")
         // These are the results on a new connection.
-        let rows = try engine.session().query("SELECT n FROM log").rows
+        let rows = try session.query("SELECT n FROM log").rows
         #expect(rows == Array(repeating: [.integer(0)], count: count))
         for sql in ["WITH c AS (SELECT changes()) SELECT * FROM c", "INSERT INTO log SELECT * FROM v"] {
             try session.exec(Self.update)

@@ -238,7 +238,9 @@ extension StatementRunner {
                 message: "too few parameters: the statement takes \(statement.parameterCount), but got \(available)")
         }
         // The caller may expect the counts of an earlier request.
-        if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows {
+        if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows,
+            statement.callsCount(on: connection)
+        {
             throw EngineError(
                 code: FailureCode.error,
                 message: Connection.withoutSession("changes() or total_changes()", "run INSERT, UPDATE, or DELETE"))
