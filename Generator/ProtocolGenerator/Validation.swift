@@ -131,7 +131,9 @@ struct Validation {
                 self.fail(oneof.position, "\(oneof.name) and \(other) have the same Swift name, \(oneof.swiftName)")
             }
             known[oneof.swiftName] = oneof.name
-            if message.fields.contains(where: { $0.swiftElement == oneof.typeName }) {
+            if Self.takenTypes.contains(oneof.typeName)
+                || message.fields.contains(where: { $0.swiftElement == oneof.typeName })
+            {
                 self.fail(oneof.position, "in Swift, \(oneof.name) would hide \(oneof.typeName); use another name")
             }
         }

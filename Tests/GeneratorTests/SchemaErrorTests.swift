@@ -120,6 +120,9 @@ import Testing
             "a nested type that hides another", Self.message("// I.\nmessage M {}"),
             "9:9: error: in Swift, M.M would hide M; use another name"),
         Mistake(
+            "a oneof that hides a type of Swift", Self.message("// O.\noneof any {\n// A.\nbool a = 1;\n}"),
+            "9:7: error: in Swift, any would hide Any; use another name"),
+        Mistake(
             "a macro of C", Self.message("// A.\nint32 errno = 1;"),
             "9:7: error: C code cannot have a field named errno; use another name"),
         Mistake(
