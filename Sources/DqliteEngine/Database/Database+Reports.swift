@@ -9,13 +9,13 @@ extension Database {
     func reports(of sessions: [any DatabaseSession], statements form: StatementText.Form? = .withoutValues)
         -> [SessionReport]
     {
-        let queue = self.state.withLock { $0.queue }
+        let (holder, waits) = self.state.withLock { state in
+            (state.queue.holder, Dictionary(state.queue.waiters.lazy.map { ($0.owner, $0.since) }) { $1 })
+        }
         let now = self.parts.clock.now
-        var waits: [UInt64: Instant] = [:]
-        for waiter in queue.waiters { waits[waiter.owner] = waiter.since }
         return sessions.map { session in
             var report = session.report(now: now, statement: form)
-            if let holder = queue.holder, holder.owner == session.number {
+            if let holder, holder.owner == session.number {
                 report.holdsWriteLock = true
                 report.lockAgeMilliseconds = (now - holder.since).wholeMilliseconds
             } else if let since = waits[session.number] {
