@@ -21,12 +21,16 @@ struct BatchTests {
         """
 
     private func with(_ route: Route, _ body: (any DqliteQueryable) async throws -> Void) async throws {
-        try await DqliteTestCluster.withDatabases(nodes: 1) { cluster in
+        // A batch of 10,000 statements takes many seconds under the thread sanitizer.
+        let timeout = Duration.seconds(60)
+        try await DqliteTestCluster.withDatabases(nodes: 1) {
+            $0.callTimeout = timeout
+        } _: { cluster in
             let database = try await cluster.database(1).database(named: "bank")
             try await database.execute(DqliteQuery(unsafeSQL: Self.schema))
             if route == .sameProcess { return try await body(database) }
             var configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "bank")
-            configuration.callTimeout = .seconds(60)
+            configuration.callTimeout = timeout
             configuration.connection.encoding = route == .imitated ? .dqlite : .protobuf
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
             try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
