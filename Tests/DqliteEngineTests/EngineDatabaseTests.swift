@@ -2,6 +2,7 @@ import CReplicaPager
 import Dispatch
 import DqliteProtocol
 import DqliteRaft
+import DqliteWire
 import Foundation
 import Synchronization
 import TestTraits
@@ -114,6 +115,23 @@ struct EngineDatabaseTests {
         let error = failure { try third.exec("CREATE TABLE t (a)") }
         #expect(error?.code == 13)
         #expect(error?.message == "there are 2 databases, which is the limit of this node")
+    }
+
+    /// A client would run an optimistic transaction with a conflict again, and never learn the cause.
+    @Test(arguments: [("SELECT 1", 13), ("SELECT * FROM missing", 1300)] as [(String, UInt64)])
+    func refusalOfTheNodeIsNoConflict(read: String, code: UInt64) throws {
+        let engine = try TestEngine { $0.maximumDatabases = 1 }
+        let first = try engine.session("a")
+        try first.exec("CREATE TABLE t (a)")
+        first.close()
+        let session = try engine.session("b", .protobuf)
+        let batch = OptimisticBatchRequest(
+            statements: [BatchStatement(sql: "CREATE TABLE t (a)")], reads: [CheckedRead(sql: read, digest: [1])])
+        var context = RequestContext()
+        (context.isBatch, context.checksReads) = (true, true)
+        let sink = CollectingSink()
+        session.session.run(.querySQL, revision: 0, request: Bytes(batch.protobufBytes()), context: context, sink: sink)
+        #expect(failure { try session.rows(of: sink) }?.code == code)
     }
 
     /// A request opens a database to check whether it exists, and closes it if it does not.

@@ -13,6 +13,12 @@ extension DqliteClient {
         case failed(DqliteError)
     }
 
+    /// The leader's response to the reads and writes of a run.
+    private enum Commit {
+        case committed(DqliteBatchResults)
+        case conflict(reason: String)
+    }
+
     public func withOptimisticTransaction<Value>(
         repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteSnapshot, inout DqliteBatch) async throws -> Value
@@ -33,10 +39,11 @@ extension DqliteClient {
             } then: { (_, _) async throws -> (value: Value, results: DqliteBatchResults) in
                 switch run {
                 case .checkable(let end, let batch):
-                    if let results = try await self.commit(batch, options, file, line) {
-                        return (try end.get(), results)
+                    switch try await self.commit(batch, options, file, line) {
+                    case .committed(let results): return (try end.get(), results)
+                    case .conflict(let reason):
+                        guard repeatable else { throw DqliteError.conflict(reason).at(file: file, line: line) }
                     }
-                    guard repeatable else { throw DqliteError.conflict.at(file: file, line: line) }
                 case .failed(let error):
                     // A member that lacks a function would also fail the next attempt of the program.
                     if !repeatable, error.code == .notLeader { self.readers.pause() }
@@ -68,7 +75,7 @@ extension DqliteClient {
         state.finish()
         let summary = snapshot.end()
         guard let reads = summary.reads else {
-            run = .failed(summary.interruption ?? summary.failure ?? .conflict)
+            run = .failed(summary.interruption ?? summary.failure ?? .conflict("the leader cannot check a read"))
             if let interruption = summary.interruption { throw interruption }
             return
         }
@@ -79,20 +86,19 @@ extension DqliteClient {
         run = .checkable(end.map { $0.0 }, batch)
     }
 
-    /// Returns `nil` if the reads of the batch have changed.
     private func commit(
         _ batch: DqliteBatch, _ options: DqliteCallOptions, _ file: String, _ line: Int
-    ) async throws(DqliteError) -> DqliteBatchResults? {
+    ) async throws(DqliteError) -> Commit {
         let count = batch.elements.count + (batch.reads?.count ?? 0)
-        guard count > 0 else { return DqliteBatchResults(outputs: []) }
+        guard count > 0 else { return .committed(DqliteBatchResults(outputs: [])) }
         do throws(DqliteError) {
             guard count <= Self.maximumStatements, !batch.needsSplit else {
-                return try await self.commitInParts(batch, options, file, line)
+                return .committed(try await self.commitInParts(batch, options, file, line))
             }
-            return try await self.execute(batch, options: options, file: file, line: line)
+            return .committed(try await self.execute(batch, options: options, file: file, line: line))
         } catch {
-            guard error.server?.extendedResultCode == FailureCode.changedRead else { throw error }
-            return nil
+            guard let failure = error.server, failure.extendedResultCode == FailureCode.changedRead else { throw error }
+            return .conflict(reason: failure.message)
         }
     }
 
@@ -119,10 +125,8 @@ extension DqliteClient {
 extension DqliteError {
     /// The error of an optimistic transaction that cannot run again. SQLite has the same code for a deferred
     /// transaction whose reads are outdated.
-    fileprivate static var conflict: DqliteError {
-        let message =
-            "database is locked: a read of the optimistic transaction has changed; run it again, or pass "
-            + "repeatable: true"
+    fileprivate static func conflict(_ reason: String) -> DqliteError {
+        let message = "database is locked: \(reason); run the optimistic transaction again, or pass repeatable: true"
         return DqliteError(
             .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.busySnapshot, message: message)
         )

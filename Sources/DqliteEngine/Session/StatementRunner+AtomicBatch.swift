@@ -86,10 +86,16 @@ extension StatementRunner {
         throw EngineError(code: FailureCode.changedRead, message: "the result of a checked read has changed")
     }
 
+    /// The primary codes that describe the state of the node, and say nothing about the result of a read.
+    private static let failuresOfNode: Set<UInt64> = [
+        FailureCode.abort, FailureCode.busy, FailureCode.outOfMemory, FailureCode.interrupted, FailureCode.inputOutput,
+        FailureCode.corrupt, FailureCode.full, FailureCode.cannotOpen,
+    ]
+
     /// Returns the error of an optimistic batch in which a checked read has failed. The same read returned rows to the
-    /// client earlier, so the error counts as a changed result.
+    /// client earlier, so its own error counts as a changed result. A full disk, for example, does not.
     static func failureOfCheck(_ error: EngineError) -> EngineError {
-        guard error.code != FailureCode.notLeader else { return error }
+        guard !self.failuresOfNode.contains(error.code & 0xFF) else { return error }
         var changed = error
         changed.code = FailureCode.changedRead
         changed.message = "a checked read has failed: \(error.message)"
