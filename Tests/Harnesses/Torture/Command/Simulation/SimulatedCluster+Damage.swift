@@ -156,7 +156,7 @@ extension SimulatedCluster {
         }
     }
 
-    /// Damages a node, and erases the other disks as soon as it has moved its files aside.
+    /// Damages a node, and erases the other disks and the backups as soon as it has moved its files aside.
     ///
     /// - Returns: The folder with these files, or `nil` if the repair was too fast.
     func loseAllDisks(duringRepairOf number: Int) async throws -> String? {
@@ -171,6 +171,12 @@ extension SimulatedCluster {
             self.kill(other)
             self.machines[other]!.isWanted = SimulationPlan.founders.contains(other)
             if other != number { try self.machines[other]!.disk.erase() }
+        }
+        // A backup would keep the empty nodes from forming a cluster, whatever the node in repair does (rule 39).
+        for path in Self.numbers.map({ "\(self.directory)/backups\($0)" }) + [self.backupSite + "/backup"] {
+            for name in (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] {
+                try FileManager.default.removeItem(atPath: "\(path)/\(name)")
+            }
         }
         return path + "/damaged/log"
     }
