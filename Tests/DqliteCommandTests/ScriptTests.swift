@@ -91,7 +91,7 @@ struct ScriptTests {
         }
     }
 
-    @Test(arguments: 0..<sized(2, full: 100) as Range<UInt64>)
+    @Test(arguments: 0..<sized(1, full: 100) as Range<UInt64>)
     func changesInOneRequestHaveTheEffectOfSingleOnes(seed: UInt64) async throws {
         var random = SeededRandom(seed: seed)
         let forms = [
@@ -118,7 +118,7 @@ struct ScriptTests {
         }
     }
 
-    @Test func changesInOneRequestFailLikeSingleOnes() async throws {
+    @Test(.fullSizeOnly) func changesInOneRequestFailLikeSingleOnes() async throws {
         let updates = String(repeating: "UPDATE u SET v = v + 1 WHERE v > 1;\n", count: 20)
         let schema = """
             CREATE TABLE u (v UNIQUE); CREATE TABLE child (v REFERENCES u (v)); INSERT INTO u VALUES (0), (1), (2);

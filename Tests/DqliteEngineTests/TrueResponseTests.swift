@@ -93,12 +93,12 @@ import Testing
     @Test func replacedLeaderAnswersNothing() throws { #expect(try self.staleAnswers() == []) }
 
     #if PlantedDefects
-        @Test(arguments: [EngineDefects.keepsProofAfterRestart, .trustsSnapshotBeforeItOpens])
+        @Test(.fullSizeOnly, arguments: [EngineDefects.keepsProofAfterRestart, .trustsSnapshotBeforeItOpens])
         func defectShowsUncommittedWrite(_ defect: EngineDefects) throws {
             #expect(try self.uncommittedAnswers { $0.defects = defect } != [])
         }
 
-        @Test(arguments: [EngineDefects.takesAnyCommitAsProof, .provesOnlySomeErrors])
+        @Test(.fullSizeOnly, arguments: [EngineDefects.takesAnyCommitAsProof, .provesOnlySomeErrors])
         func defectLetsReplacedLeaderAnswer(_ defect: EngineDefects) throws {
             #expect(try self.staleAnswers { $0.defects = defect } != [])
         }

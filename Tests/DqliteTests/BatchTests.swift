@@ -92,7 +92,9 @@ struct BatchTests {
         return all[random.below(all.count)]
     }
 
-    @Test(arguments: Route.allCases) func randomBatchesMatchPlainSQLite(_ route: Route) async throws {
+    @Test(arguments: sized([.socket, .imitated], full: Route.allCases)) func randomBatchesMatchPlainSQLite(
+        _ route: Route
+    ) async throws {
         try await self.with(route) { database in
             var random = SeededRandom(seed: 42)
             let oracle = Oracle()
@@ -149,7 +151,8 @@ struct BatchTests {
         }
     }
 
-    @Test(arguments: [Route.sameProcess, .socket]) func limitsFailBeforeTheCommit(_ route: Route) async throws {
+    @Test(arguments: sampled([Route.sameProcess, .socket])) func limitsFailBeforeTheCommit(_ route: Route) async throws
+    {
         try await self.with(route) { database throws in
             var (long, large) = (DqliteBatch(), DqliteBatch())
             for number in 1...10_000 { long.add("INSERT INTO log VALUES (\(number))") }

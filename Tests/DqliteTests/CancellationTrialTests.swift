@@ -56,7 +56,7 @@ struct CancellationTrialTests {
         }
     }
 
-    @Test(arguments: Transport.allCases)
+    @Test(arguments: sampled(Transport.allCases))
     func fullQueueAcceptsTheCloseOfAStatement(_ transport: Transport) async throws {
         try await DqliteTestCluster.with(nodes: 1) { cluster in
             try await self.client(of: try #require(cluster.node(1)), at: cluster.addresses, transport) { client in

@@ -87,7 +87,9 @@ struct ClosureExecutorTests {
 
     /// After the first statement, other tasks take all of Swift's threads, and keep them until the next writer has
     /// committed. The closure must therefore run its other statements, and release the lock, without such a thread.
-    @Test(arguments: Place.allCases) func closureEndsWhileOtherTasksHoldAllThreads(place: Place) async throws {
+    @Test(arguments: sized([.follower], full: Place.allCases)) func closureEndsWhileOtherTasksHoldAllThreads(
+        place: Place
+    ) async throws {
         try await TurnCluster.with(Self.schema) { turns in
             let leader = turns.leader
             let address = try await leader.client.withConnection { $0.address }
@@ -179,7 +181,7 @@ struct ClosureExecutorTests {
         }
     }
 
-    @Test(arguments: [Place.leader, .follower, .remote])
+    @Test(arguments: sampled([Place.leader, .remote, .follower]))
     func nodeEndsIdleTransactionWhileClosuresBlockAllThreads(place: Place) async throws {
         let configure: @Sendable (inout DqliteConfiguration) -> Void = {
             $0.node.storage.transactionIdleLimit = .seconds(1)

@@ -226,7 +226,7 @@ struct DqliteDatabaseTests {
     }
 
     /// If the programs ended, no node would be left to serve the other databases, or to delete the lost one.
-    @Test func programsStartWithoutAGoodCopyOfTheirDatabase() async throws {
+    @Test(.fullSizeOnly) func programsStartWithoutAGoodCopyOfTheirDatabase() async throws {
         try await withTemporaryDirectoryAsync { path in
             let (addresses, log) = (Self.freeAddresses(3), MessageLog())
             func copies() -> [DqliteDatabase] {

@@ -270,7 +270,7 @@ final class JobProgressTests: Sendable {
         }
     }
 
-    @Test(arguments: [Way.execute, .write, .batch, .returning])
+    @Test(arguments: sampled([Way.execute, .batch, .returning, .write]))
     func formerLeaderCannotWriteInATaskOfItsJob(way: Way) async throws {
         let failures = Counter()
         let work = self.work { database, id, _ in

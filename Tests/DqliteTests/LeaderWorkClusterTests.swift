@@ -125,7 +125,7 @@ struct LeaderWorkClusterTests {
     }
 
     /// The rows of one result take much longer than the time limit of the test.
-    @Test(arguments: [false, true])
+    @Test(arguments: sampled([false, true]))
     func plannedChangesSendNothingTwice(isSendCancelable: Bool) async throws {
         let outbox = Outbox {
             let send: @Sendable () async throws -> Void = { try await Task.sleep(for: .milliseconds(700)) }

@@ -44,7 +44,7 @@ struct OverloadTests {
         }
     }
 
-    @Test func scriptThatHasBegunIsNotRefused() async throws {
+    @Test(.fullSizeOnly) func scriptThatHasBegunIsNotRefused() async throws {
         try await self.withCrowd { crowd, database in
             try await database.execute("CREATE TABLE t (n)")
             async let calls = crowd.run(0..<500, interval: .seconds(1) / 127)
@@ -64,7 +64,7 @@ struct OverloadTests {
         }
     }
 
-    @Test func metricCountsTheRefusals() async throws {
+    @Test(.fullSizeOnly) func metricCountsTheRefusals() async throws {
         let metrics = TestMetrics()
         try await withMetricsFactory(metrics) {
             try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { _, client in

@@ -150,7 +150,7 @@ import Testing
             queries: [SourceFile(path: "query.sql", text: text.joined())])
     }
 
-    @Test func eachDifferenceIsAFinding() throws {
+    @Test(.fullSizeOnly) func eachDifferenceIsAFinding() throws {
         var counts = (pairs: 0, harmed: 0, reported: 0, needless: 0)
         var digest: [String] = []
         for seed in 0..<sized(20, full: 500) {

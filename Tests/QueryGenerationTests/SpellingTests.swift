@@ -70,7 +70,7 @@ struct SpellingTests {
             ? "A row value with a number that a view computes" : nil
     }
 
-    @Test(arguments: stride(from: 0, to: operands.count, by: sized(3, full: 1)).map { operands[$0] })
+    @Test(arguments: stride(from: 0, to: operands.count, by: sized(6, full: 1)).map { operands[$0] })
     func eachSpellingIsRightRefusedOrListed(_ operand: Operand) async throws {
         let listed = try DocumentationPage.table(after: "## Limits without the schema", in: "docs/comparisons.md")
         try await Items.with(view: operand.sql) { items in

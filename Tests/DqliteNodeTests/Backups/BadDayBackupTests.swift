@@ -129,7 +129,9 @@ struct BadDayBackupTests {
         }
     }
 
-    @Test(arguments: [[0, 1, 2], [1, 0, 2], [1, 2, 0]]) func stopsInAnyOrderStoreEverything(order: [Int]) async throws {
+    @Test(arguments: sampled([[0, 1, 2], [1, 0, 2], [1, 2, 0]])) func stopsInAnyOrderStoreEverything(order: [Int])
+        async throws
+    {
         let log = RecordedLog()
         try await BackupSite.with { site in
             try await site.withCluster(logger: Logger(label: "test") { _ in log }) {

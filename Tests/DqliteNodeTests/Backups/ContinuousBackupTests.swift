@@ -164,7 +164,9 @@ struct ContinuousBackupTests {
         }
     }
 
-    @Test(arguments: [false, true]) func absentStorageDelaysNoWriteAndShowsInTheReport(hangs: Bool) async throws {
+    @Test(arguments: sampled([false, true])) func absentStorageDelaysNoWriteAndShowsInTheReport(hangs: Bool)
+        async throws
+    {
         try await BackupSite.with { site in
             try await site.withCluster(nodes: 1) { cluster, client in
                 try await client.write(1...5)
@@ -268,7 +270,7 @@ struct ContinuousBackupTests {
         }
     }
 
-    @Test(arguments: ["bases", "part", "rounds", "newest"]) func nextLeaderReplacesLostObjects(kind: String)
+    @Test(arguments: sampled(["bases", "part", "rounds", "newest"])) func nextLeaderReplacesLostObjects(kind: String)
         async throws
     {
         try await BackupSite.with { site in
@@ -328,7 +330,9 @@ struct ContinuousBackupTests {
     }
 
     /// - Parameter writes: The number of writes with which the older directory overtakes the backup during an outage.
-    @Test(arguments: [0, 30]) func directoryThatWasPutBackNeverWritesIntoTheOldHistory(writes: Int) async throws {
+    @Test(arguments: sampled([0, 30])) func directoryThatWasPutBackNeverWritesIntoTheOldHistory(writes: Int)
+        async throws
+    {
         try await BackupSite.with { site in
             let directory = Mutex("")
             try await site.withCluster(nodes: 1) { node in

@@ -47,7 +47,7 @@ import Testing
         return plain.run(rows.joined(separator: ";")).failure == "" ? plain : nil
     }
 
-    @Test func reindexSucceedsExactlyIfPlainSQLiteAcceptsTheRows() async throws {
+    @Test(.fullSizeOnly) func reindexSucceedsExactlyIfPlainSQLiteAcceptsTheRows() async throws {
         var random = SeededRandom(seed: 64)
         let samples = (0..<60).map { _ in Sample(&random) }
         try await SampleDefinitions.withNode { cluster in

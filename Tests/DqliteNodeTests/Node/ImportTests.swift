@@ -211,7 +211,7 @@ struct ImportTests {
 
     @Test(
         .realTime("computing that takes time"), arguments: sized([SIGINT], full: [SIGINT, SIGTERM, SIGKILL]),
-        [false, true])
+        sampled([true, false]))
     func signalLeavesNoEmptyCluster(signal: Int32, isSecond: Bool) async throws {
         try await withTemporaryDirectoryAsync { path in
             try PlainSQLite.rows(in: path + "/shop.db", Self.shop)

@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test func recoveredNodeBeginsBesideAMinority() async throws {
+    @Test(.fullSizeOnly) func recoveredNodeBeginsBesideAMinority() async throws {
         try await self.cluster.withMembers { nodes in
             try await self.fill(nodes)
             await nodes[2].stop()

@@ -100,7 +100,7 @@ struct InterruptionTests {
         return files
     }
 
-    @Test(arguments: [[], ["z"]]) func directoryGetsAllDatabasesOrNone(earlier: [String]) async throws {
+    @Test(arguments: sampled([[], ["z"]])) func directoryGetsAllDatabasesOrNone(earlier: [String]) async throws {
         try await self.withFiles { path in
             let directory = path + "/disk/node"
             try await self.interrupt(["import", "--data-dir", directory, "--all", path + "/files"], in: path) {

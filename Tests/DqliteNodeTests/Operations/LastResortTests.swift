@@ -16,7 +16,7 @@ import Testing
         return result.output
     }
 
-    @Test func importAcceptsTheFolderOfASalvage() async throws {
+    @Test(.fullSizeOnly) func importAcceptsTheFolderOfASalvage() async throws {
         try await withTemporaryDirectoryAsync { path in
             let names: [String] = ["My Shop", "a\tb", "a\nb", "a\rb", "\u{FEFF}a", "50%41"]
             try await Tool.withNode(in: path) { node in

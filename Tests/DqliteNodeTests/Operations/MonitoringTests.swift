@@ -13,7 +13,7 @@ import Testing
 struct MonitoringTests {
     private static let command = "dqlite status --members 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001"
 
-    @Test func statusFollowsFailures() async throws {
+    @Test(.fullSizeOnly) func statusFollowsFailures() async throws {
         try await PrintedCluster.with { cluster in
             let nothing = try await cluster.attempt(Self.command)
             #expect(nothing.status == 1 && nothing.errors.contains("\(cluster.address(2)): it accepts no connection"))
@@ -122,7 +122,7 @@ struct MonitoringTests {
         }
     }
 
-    @Test func strictStatusFailsUntilTheBackupWorks() async throws {
+    @Test(.fullSizeOnly) func strictStatusFailsUntilTheBackupWorks() async throws {
         try await PrintedCluster.with { cluster in
             // No cluster forms while its location is missing.
             try cluster.startMembers([1], "10.0.0.1:9001")

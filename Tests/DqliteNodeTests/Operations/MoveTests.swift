@@ -110,7 +110,7 @@ import Testing
         }
     }
 
-    @Test func memberWarnsOfItsOldDirectoryOnlyWhileThatRuns() async throws {
+    @Test(.fullSizeOnly) func memberWarnsOfItsOldDirectoryOnlyWhileThatRuns() async throws {
         try await self.withCopies { nodes in
             let (old, moved) = (nodes[2], nodes[3])
             try await moved.restart()

@@ -67,7 +67,7 @@ struct PausedLeaderTests {
             configuration: configuration, logger: Self.logger)
     }
 
-    @Test(arguments: [false, true]) func onlyLeasesShowADeletedRow(leases: Bool) async throws {
+    @Test(arguments: sampled([true, false])) func onlyLeasesShowADeletedRow(leases: Bool) async throws {
         try await PrintedCluster.withMachines(options: leases ? "--leases yes" : "") { cluster, leader, followers in
             try await cluster.sql("CREATE UNIQUE INDEX by_id ON bookmark (id)")
             var connections: [(Call, DqliteConnection)] = []

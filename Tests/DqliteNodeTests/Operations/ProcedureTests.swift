@@ -110,7 +110,7 @@ struct ProcedureTests {
         }
     }
 
-    @Test func replacesDeadMachineAndRefusesToLoseMajority() async throws {
+    @Test(.fullSizeOnly) func replacesDeadMachineAndRefusesToLoseMajority() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.start(1, 2, 3)
             try await cluster.fill()
@@ -183,7 +183,8 @@ struct ProcedureTests {
         }
     }
 
-    @Test(.realTime("base64 in a pipeline")) func savesRestoresImportsAndDeletesDatabases() async throws {
+    @Test(.fullSizeOnly, .realTime("base64 in a pipeline")) func savesRestoresImportsAndDeletesDatabases() async throws
+    {
         try await PrintedCluster.with { cluster in
             try await cluster.run("head -c 32 /dev/urandom | base64 > secret")
             try cluster.start(1, 2, 3)

@@ -82,7 +82,7 @@
             }
         }
 
-        @Test func certificatesAndAuthorityChange() async throws {
+        @Test(.fullSizeOnly) func certificatesAndAuthorityChange() async throws {
             try await PrintedCluster.with { cluster in
                 try await Self.issue(cluster)
                 try await cluster.run("dqlite certificates tls --client ops && cp -r tls old")

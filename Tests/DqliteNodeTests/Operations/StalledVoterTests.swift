@@ -25,7 +25,7 @@ struct StalledVoterTests {
         #expect(errors.contains(cluster.address(stalled)))
     }
 
-    @Test func voterWhoseDiskHangsIsNotReadyAndDoesNotCount() async throws {
+    @Test(.fullSizeOnly) func voterWhoseDiskHangsIsNotReadyAndDoesNotCount() async throws {
         try await PrintedCluster.withMachines { cluster, leader, followers in
             let (stalled, other) = (followers[0], followers[1])
             cluster.slowDisk(of: stalled, hangSeconds: 3600)

@@ -88,7 +88,7 @@ struct TopTests {
         #expect(second.since(first) == second)
     }
 
-    @Test(.realTime("computing that takes time")) func operatorFindsTheCauses() async throws {
+    @Test(.fullSizeOnly, .realTime("computing that takes time")) func operatorFindsTheCauses() async throws {
         try await PrintedCluster.with { cluster in
             try cluster.startMembers([1, 2, 3], options: "--backup-to \(cluster.path)/backup --backup-to-interval 1s")
             try await cluster.fill()

@@ -8,7 +8,7 @@ import Testing
 /// Performs the procedures of `docs/backups.md`. `scripts/test-s3` runs them against MinIO too.
 @Suite(.exclusive, .realSockets, .blocking, .timeLimit(.minutes(5)))
 struct UndoProcedureTests {
-    @Test func getsBackATableATenantAndTheCluster() async throws {
+    @Test(.fullSizeOnly) func getsBackATableATenantAndTheCluster() async throws {
         try await BackupSite.with { site in
             try await PrintedCluster.with { cluster in
                 let location = try #require(site.settings.location)

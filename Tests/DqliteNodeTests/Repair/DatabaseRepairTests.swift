@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    @Test func databasesWithoutGoodCopyCanBeReplacedAndDeleted() async throws {
+    @Test(.fullSizeOnly) func databasesWithoutGoodCopyCanBeReplacedAndDeleted() async throws {
         try await RepairCluster.with { cluster in
             let backup = cluster.directory(1) + ".backup"
             try await cluster.run(RepairCluster.fill, on: "third")
@@ -237,7 +237,7 @@ import Testing
     }
 
     /// The only good copy lacks a write that no log has anymore.
-    @Test func outdatedCopyKeepsNoMemberBehind() async throws {
+    @Test(.fullSizeOnly) func outdatedCopyKeepsNoMemberBehind() async throws {
         try await RepairCluster.with { cluster in
             try await cluster.stop(3, 1, 2)
             let good = try Data(contentsOf: URL(filePath: cluster.directory(3) + "/databases/test"))

@@ -165,7 +165,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: sampled([false, true]))
     func copyThatDiffersAtTheUpgradeIsKept(startsLate: Bool) async throws {
         try await RepairCluster.with { cluster in
             try await cluster.stop(3, 1, 2)
