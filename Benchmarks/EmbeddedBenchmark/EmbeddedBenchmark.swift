@@ -4,6 +4,7 @@ import Dqlite
 import Foundation
 import Logging
 import ServiceLifecycle
+import TestSupport
 
 /// Compares a database in the program's own process with a client over TCP, and with plain SQLite.
 ///
@@ -31,8 +32,10 @@ import ServiceLifecycle
                 parts.isEmpty ? LiveBenchmark.Part.allCases : parts, rounds: Rounds(isQuick: isQuick), in: directory,
                 logger: logger)
         }
+        let address = DqliteAddress.hostname("127.0.0.1", port: LoopbackPort.unassigned())
+        let data: String = directory.appending(path: "data").path
         let database = DqliteDatabase(
-            "items", configuration: .init(dataDirectory: directory.appending(path: "data").path), logger: logger)
+            "items", configuration: .init(members: [address], address: address, dataDirectory: data), logger: logger)
         let services = ServiceGroup(services: [database], logger: logger)
         async let running: Void = services.run()
         try await database.waitUntilReady()
@@ -44,7 +47,6 @@ import ServiceLifecycle
             await services.triggerGracefulShutdown()
             return try await running
         }
-        guard let address = database.status?.servers.first?.address else { return }
         let configuration = DqliteClientConfiguration(seeds: [address], database: "items")
         let allocations = try await DqliteClient.withClient(configuration: configuration, logger: logger) { client in
             let subjects: [any Subject] = [self.subject("in process", database), self.subject("TCP", client), plain]
