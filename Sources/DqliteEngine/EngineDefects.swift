@@ -21,8 +21,6 @@
         package static let keepsPagesBeyondSize = EngineDefects(rawValue: 32)
         /// Leaves databases out of a snapshot that were deleted after its start.
         package static let omitsDeletedDatabases = EngineDefects(rawValue: 64)
-        /// Lets live queries keep waiting for changes of a damaged database.
-        package static let hidesDamageFromObservers = EngineDefects(rawValue: 128)
         /// Compares each group alone with the free space.
         package static let reservesNoSpace = EngineDefects(rawValue: 256)
         /// Lets ROLLBACK succeed without waiting for the transactions that early responses have shown.

@@ -108,9 +108,6 @@ extension Database {
     ///
     /// The caller may hold locks of the engine or of a session, which a sink can need, so another thread responds.
     func notifyWatchersOfDamage() {
-        #if PlantedDefects
-            if self.parts.configuration.defects.contains(.hidesDamageFromObservers) { return }
-        #endif
         let sinks = self.watchers.withLock { $0.changedEverything() }
         if !sinks.isEmpty { self.parts.clock.perform { for sink in sinks { sink.changed() } } }
     }

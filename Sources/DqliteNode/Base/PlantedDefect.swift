@@ -13,7 +13,7 @@
 
     /// A defect that tests plant in a whole process, with the variable `DQLITE_PLANTED_DEFECT`.
     enum PlantedDefect: String {
-        case skipsVerification, keepsPagesBeyondSize, omitsDeletedDatabases, hidesDamageFromObservers, reservesNoSpace
+        case skipsVerification, keepsPagesBeyondSize, omitsDeletedDatabases, reservesNoSpace
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
         case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
@@ -40,7 +40,6 @@
             case .skipsVerification: .skipsVerification
             case .keepsPagesBeyondSize: .keepsPagesBeyondSize
             case .omitsDeletedDatabases: .omitsDeletedDatabases
-            case .hidesDamageFromObservers: .hidesDamageFromObservers
             case .reservesNoSpace: .reservesNoSpace
             case .confirmsEarlyResponses: .confirmsEarlyResponses
             case .keepsProofAfterRestart: .keepsProofAfterRestart

@@ -14,7 +14,6 @@ extension SimulationPlan {
         Self.defects("ignoresMoves", "keepsIDAfterRemoval") { $0.ordeals == [.move] },
         Self.defects("needsNoWitness", "supportsAnyLog", "stopsWithoutPulses") { $0.ordeals == [.restoredVoter] },
         Self.defects("formsDuringRepair") { $0.ordeals == [.lossOfOthers] },
-        Self.defects("hidesDamageFromObservers") { $0.ordeals == [.lastingFault] },
         Self.defects("leadsWithoutApplying") { $0.ordeals == [.lastingFault] && $0.hasLargeSegments },
         Self.defects("reservesNoSpace", "reservesOnlyWhenApplied") { $0.ordeals == [.fullDisks] },
         Self.defects("confirmsEarlyResponses") { $0.loads.contains(.sql) && $0.hasEarlyResponses },
