@@ -126,6 +126,19 @@ enum Bytecode {
         }.map { !$0 }
     }
 
+    /// Returns `true` if the program calls `changes()` or `total_changes()`, and `nil` if it cannot be read. The trait
+    /// does not prove that, because SQLite 3.54 also reports the calls in the default of a column that is only read.
+    ///
+    /// If the statement changes rows, this sets the connection's `changes()` to 0.
+    static func callsCount(_ statement: Statement, on connection: Connection) -> Bool? {
+        // The fourth operand is the name of the function, with its number of arguments.
+        self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
+            guard opcode == "Function" else { return true }
+            guard let function = sqlite3_column_text(handle, 5) else { return false }
+            return !["changes(0)", "total_changes(0)"].contains(String(cString: function))
+        }.map { !$0 }
+    }
+
     /// Returns the root pages of the tables and indexes in `main` whose entries a program or its triggers read or
     /// change, or `nil` if the program cannot be read.
     ///

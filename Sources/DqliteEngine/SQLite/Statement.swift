@@ -310,41 +310,19 @@ final class Statement {
 
     /// Returns `true` if a statement locks the database for writing.
     private static func locksDatabase(_ sql: UnsafeRawBufferPointer, on connection: Connection) -> Bool {
-        self.program(of: sql, on: connection, mayHave: "Transaction") { row in
-            // The first operand is the number of the database, which is 1 for TEMP objects. The second one is not zero
-            // if the transaction writes.
-            sqlite3_column_int(row, 2) != 1 && sqlite3_column_int(row, 3) != 0
-        }
-    }
-
-    /// Returns `true` if the program calls `changes()` or `total_changes()`. The trait does not prove that, because
-    /// SQLite 3.54 also reports the calls in the default of a column that a statement only reads.
-    ///
-    /// If the statement changes rows, this sets the connection's `changes()` to 0.
-    func callsCount(on connection: Connection) -> Bool {
-        Array(self.sql.utf8).withUnsafeBytes { sql in
-            Self.program(of: sql, on: connection, mayHave: "Function") { row in
-                // The fourth operand is the name of the function, with its number of arguments.
-                let function: String? = sqlite3_column_text(row, 5).map { String(cString: $0) }
-                return function == nil || function == "changes(0)" || function == "total_changes(0)"
-            }
-        }
-    }
-
-    /// Returns `false` if EXPLAIN shows that a statement has no matching instruction with this opcode.
-    ///
-    /// - Parameter matches: Receives a row of EXPLAIN, whose columns are the address, the opcode, and its operands.
-    private static func program(
-        of sql: UnsafeRawBufferPointer, on connection: Connection, mayHave opcode: String,
-        matches: (OpaquePointer) -> Bool
-    ) -> Bool {
         let text = String(decoding: sql[SQLText.firstToken(in: sql)...], as: UTF8.self)
         guard let handle = try? self.compile("EXPLAIN \(text)", on: connection) else { return true }
         defer { sqlite3_finalize(handle) }
         while sqlite3_step(handle) == SQLITE_ROW {
-            if sqlite3_column_text(handle, 1).map({ String(cString: $0) }) == opcode, matches(handle) { return true }
+            // The columns are the address, the opcode, and its operands. The first operand is the number of the
+            // database, which is 1 for TEMP objects. The second one is not zero if the transaction writes.
+            if let opcode = sqlite3_column_text(handle, 1), String(cString: opcode) == "Transaction",
+                sqlite3_column_int(handle, 2) != 1, sqlite3_column_int(handle, 3) != 0
+            {
+                return true
+            }
         }
-        return sqlite3_reset(handle) != SQLITE_OK
+        return false
     }
 
     private static func traits(

@@ -239,7 +239,7 @@ extension StatementRunner {
         }
         // The caller may expect the counts of an earlier request.
         if self.isStateless, statement.traits.contains(.readsChanges), !execution.effects.hasChangedRows,
-            statement.callsCount(on: connection)
+            Bytecode.callsCount(statement, on: connection) != false
         {
             throw EngineError(
                 code: FailureCode.error,
