@@ -11,7 +11,7 @@ import Testing
 struct RaisedVersionTests {
     /// The stored version of each release. The conversion of format 1 produces version 2.
     private static let versions = Dictionary(
-        uniqueKeysWithValues: zip(RecordedCluster.releases, [2, 2, 3, 4, 5, 5, 6, 6, 6] as [UInt8]))
+        uniqueKeysWithValues: zip(RecordedCluster.releases, [2, 2, 3, 4, 5, 5, 6, 6, 6, 6] as [UInt8]))
 
     private func withLog<Value>(
         of id: UInt64, in cluster: RecordedCluster, _ body: (Log) throws -> Value

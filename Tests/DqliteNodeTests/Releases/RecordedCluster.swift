@@ -15,7 +15,7 @@ import Testing
 struct RecordedCluster {
     static let fixtures = URL(filePath: #filePath).deletingLastPathComponent().path + "/Fixtures"
     static let releases = [
-        "0c15650", "5f52dc9", "b02467bb", "48a153d2", "e3856246", "3cee7fce", "0.7.0", "0.8.0", "0.9.0",
+        "0c15650", "5f52dc9", "b02467bb", "48a153d2", "e3856246", "3cee7fce", "0.7.0", "0.8.0", "0.9.0", "0.10.0",
     ]
     static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
     private static let query =
