@@ -71,6 +71,8 @@ struct CSVImportTests {
                 ([0xff, 0xfe, 0x61, 0, 10, 0], "", "not UTF-8; name its encoding, such as --encoding utf-16 or"),
                 ([0x61, 0, 10, 0, 0x62], "--encoding utf-16le", "line 2"),
                 ([0x61, 10, 0x62, 10, 0xe9, 10, 0x63], "--encoding utf-8", "line 3"),
+                ([0xff, 0xfe, 0x61, 0, 10, 0, 0x62, 0], "--encoding utf-16be", "opposite byte order"),
+                ([0x61, 10, 0x81], "--encoding windows-1252", "not windows-1252; name another encoding"),
                 ([0x61], "--encoding klingon", "does not know the encoding"),
             ]
             for (bytes, options, cause) in failures {

@@ -28,14 +28,14 @@ struct CSVNumberTests {
             try await real.expect(
                 "name;n\na;12,50\nb;0,99\n", stores: "('a', 12.5), ('b', 0.99)", reporting: "decimal comma")
             try await real.expect(
-                "name;n\na;1.200\nb;1,200\nc;\u{2212}1\u{a0}234,5\nd;1,5E+03\n",
-                stores: "('a', 1200), ('b', 1.2), ('c', -1234.5), ('d', 1500)")
+                "name;n\na;1.200\nb;1,200\nc;\u{2212}1\u{a0}234,5\nd;1,5E+03\ne;1.000.000\n",
+                stores: "('a', 1200), ('b', 1.2), ('c', -1234.5), ('d', 1500), ('e', 1000000)")
             try await real.expect(
                 "name\tn\na\t1.200\nb\t1,200\nc\t0.125\nd\t1'234.5\ne\t-inf\n",
                 stores: "('a', 1.2), ('b', 1200), ('c', 0.125), ('d', 1234.5), ('e', -9e999)")
             try await real.expect("name,n\na,1.200\n", stores: "('a', 1.2)")
-            try await real.expect("name,n\na,1.200\nb,\"12,50\"", stores: "('a', 1200), ('b', 12.5)")
-            try await real.expect("n\n1.200\n12,50\n", stores: "(NULL, 1200), (NULL, 12.5)")
+            try await real.expect("name,n\na,1.200\nb,\"1.012,50\"", stores: "('a', 1200), ('b', 1012.5)")
+            try await real.expect("n\n1.200\n1.012,50\n", stores: "(NULL, 1200), (NULL, 1012.5)")
             try await real.expect("name;n\na;1.200\n", "--decimal-point", stores: "('a', 1.2)")
             try await real.expect("name,n\na,NA\n", "--null NA", stores: "('a', NULL)")
             try await integer.expect("name;n\na;1.200\n", "--decimal-comma", stores: "('a', 1200)")
@@ -97,9 +97,10 @@ struct CSVNumberTests {
                     """
                 return try await node.bash("cat '\(try node.file("t.csv", text))' | \"$@\" --no-header \"\(script)\"")
             }
-            #expect(try await load(text(";", last: "0,5")).output == "\(count + 1)\t\(count * 1200).5\t\(count + 1)\n")
-            // In the second file, the import has stored 1.2 before it finds the comma.
-            for text in [text(";", last: "5"), text(",", last: "\"0,5\"")] {
+            let sum = count * 1200 + 1000
+            #expect(try await load(text(";", last: "1.000,5")).output == "\(count + 1)\t\(sum).5\t\(count + 1)\n")
+            // In the last file, the import has stored 1.2 before it finds the comma.
+            for text in [text(";", last: "5"), text(";", last: "0,5"), text(",", last: "\"1.000,5\"")] {
                 let ended = try await load(text)
                 #expect(ended.status == 1 && ended.errors.contains("ambiguous") && ended.errors.contains("line 2\n"))
             }

@@ -38,6 +38,9 @@ struct CSVFile {
             throw ScriptFailure("the file is a workbook or an archive; save the sheet as CSV")
         }
         var text: [UInt8] = converter?.convert(start, isLast: isAtEnd) ?? start
+        if text.starts(with: "\u{fffe}".utf8) {
+            throw ScriptFailure("the file has the opposite byte order; write --encoding utf-16, which reads its mark")
+        }
         text.trimPrefix("\u{feff}".utf8)
         let declared = Self.takeSeparatorLine(from: &text)
         if let known = separator ?? declared {

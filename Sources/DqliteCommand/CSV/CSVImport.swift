@@ -111,6 +111,7 @@ struct CSVImport {
             count += rows.count
             rows = try await file.next()
         } while !rows.isEmpty
+        try converter.finish()
         try await inserter.flush()
         if self.hasHeader == nil, count > 1, let last, CSVLayout.isTotal(last) {
             throw Self.notData(last, "looks like the sum of the others", layout)

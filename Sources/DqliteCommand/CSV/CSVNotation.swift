@@ -32,7 +32,8 @@ enum CSVNotation: String {
         "inf": "9e999", "-inf": "-9e999", "infinity": "9e999", "-infinity": "-9e999",
     ]
 
-    private var mark: UInt8 { self == .point ? UInt8(ascii: ".") : UInt8(ascii: ",") }
+    /// The decimal mark.
+    var mark: UInt8 { self == .point ? UInt8(ascii: ".") : UInt8(ascii: ",") }
 
     private func separatesThousands(_ byte: UInt8) -> Bool {
         byte == self.other.mark || byte == UInt8(ascii: " ") || byte == UInt8(ascii: "'")

@@ -47,7 +47,7 @@ struct CSVParser {
     private enum Place { case start, indent, plain, quoted, afterQuote, afterQuoteAndSpace }
 
     private let separator: UInt8
-    private let encoding: String
+    private let encoding: String?
     private let removesMarks: Bool
     /// Whether each byte can be more than text in the middle of a cell.
     private let isSpecial: [Bool]
@@ -65,7 +65,7 @@ struct CSVParser {
     /// - Parameter encoding: The encoding that the user has named, for the message about invalid text.
     init(separator: UInt8, firstLine: Int, encoding: String? = nil, removesMarks: Bool = false) {
         self.removesMarks = removesMarks
-        self.encoding = encoding ?? "UTF-8"
+        self.encoding = encoding
         self.separator = separator
         let special = [separator, UInt8(ascii: "\""), 10, 13, 0, TextConverter.invalid, 0xbf]
         self.isSpecial = (0...255).map(special.contains)
@@ -141,7 +141,8 @@ struct CSVParser {
 
     private func invalidText(in line: Int) -> ScriptFailure {
         ScriptFailure(
-            "the file is not \(self.encoding); name its encoding, such as --encoding utf-16 or windows-1252",
+            self.encoding.map { "the file is not \($0); name another encoding, or omit --encoding for UTF-8" }
+                ?? "the file is not UTF-8; name its encoding, such as --encoding utf-16 or windows-1252",
             at: "line \(line)")
     }
 

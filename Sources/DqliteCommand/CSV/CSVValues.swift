@@ -3,11 +3,12 @@ import DqliteClient
 /// Turns the cells of a CSV file into the values of their columns.
 ///
 /// A file has one notation for its numbers. `1.200` and `1,200` fit both, so an option or another number settles it.
+/// In the second case, ``CSVGuesses`` checks the result.
 struct CSVValues {
     private let layout: CSVLayout
     /// The text that stands for NULL, unless it is in quotes.
     private let null: String?
-    private let isCommaSeparated: Bool
+    private let separator: UInt8
     private let removesPadding: Bool
     private(set) var notation: CSVNotation?
     /// Says what has settled the notation.
@@ -17,15 +18,19 @@ struct CSVValues {
     /// The error for the first number that only the separator explains, in case the file has decimal commas after all.
     private var assumption: ScriptFailure?
     private var hasUsedAssumption: Bool = false
+    /// The check of the notation, if a number has settled it.
+    private var guesses: CSVGuesses?
 
     init(layout: CSVLayout, separator: UInt8, notation: CSVNotation?, null: String?, isRaw: Bool) {
         self.layout = layout
         self.null = null
-        self.isCommaSeparated = separator == UInt8(ascii: ",") && layout.width > 1
+        self.separator = separator
         self.removesPadding = layout.isPadded && !isRaw
         self.notation = notation
         self.reason = notation.map { "the option is --decimal-\($0)" } ?? ""
     }
+
+    private var isCommaSeparated: Bool { self.separator == UInt8(ascii: ",") && self.layout.width > 1 }
 
     /// Whether the rows that ``learn(from:)`` has seen cannot be stored unless a later one settles the notation.
     var isInDoubt: Bool { self.notation == nil && self.doubt != nil }
@@ -46,14 +51,12 @@ struct CSVValues {
                 case (nil, nil): break
                 case (_?, nil): return try self.settle(.point, by: text, in: row)
                 case (nil, _?): return try self.settle(.comma, by: text, in: row)
-                case (let point?, let comma?):
+                case (_?, _?):
                     // Programs that separate cells with commas write decimal points, but no fractions for integers.
                     let isAssumed: Bool =
                         self.isCommaSeparated && column.kind != .integer && !text.utf8.contains(UInt8(ascii: ","))
                     guard (isAssumed ? self.assumption : self.doubt) == nil else { continue }
-                    let failure = ScriptFailure(
-                        "\(Self.shown(text)) in the column \(column.name) is ambiguous; add --decimal-point for "
-                            + "\(point), or --decimal-comma for \(comma)", at: "line \(row.line)")
+                    let failure = ScriptFailure(ambiguous: text, in: column, line: row.line)
                     if isAssumed { self.assumption = failure } else { self.doubt = failure }
                 }
             }
@@ -74,10 +77,18 @@ struct CSVValues {
         return values
     }
 
+    /// Throws an error if the whole file leaves a doubt about a value. Call this after the last row.
+    func finish() throws(ScriptFailure) { try self.guesses?.check() }
+
     private mutating func settle(_ notation: CSVNotation, by text: String, in row: CSVRow) throws(ScriptFailure) {
-        if notation == .comma, self.hasUsedAssumption, let assumption = self.assumption { throw assumption }
-        self.notation = notation
         self.reason = "line \(row.line) has \(Self.shown(text))"
+        if notation == .comma, self.hasUsedAssumption, var assumption = self.assumption {
+            assumption.notes.append(CSVGuesses.note(on: self.reason))
+            throw assumption
+        }
+        self.notation = notation
+        self.guesses = CSVGuesses(
+            notation: notation, reason: self.reason, layout: self.layout, separator: self.separator)
     }
 
     /// Returns `nil` if the cell stands for NULL.
@@ -89,7 +100,7 @@ struct CSVValues {
         return text == self.null ? nil : text
     }
 
-    private func value(in row: CSVRow, for column: CSVLayout.Column) throws(ScriptFailure) -> DqliteValue {
+    private mutating func value(in row: CSVRow, for column: CSVLayout.Column) throws(ScriptFailure) -> DqliteValue {
         let cell: CSVRow.Cell = row.cells[column.cell]
         guard let text = self.text(of: cell) else { return .null }
         if column.kind == .text {
@@ -99,7 +110,10 @@ struct CSVValues {
         }
         if cell.isBlank { return .null }
         let notation: CSVNotation = self.notation ?? .point
-        if let number = notation.number(text) { return .text(number) }
+        if let number = notation.number(text) {
+            self.guesses?.note(text, in: column, line: row.line)
+            return .text(number)
+        }
         let problem: String =
             notation.other.number(text) == nil
             ? "is not a number; correct it, or add --null with this text if it stands for a missing value"
