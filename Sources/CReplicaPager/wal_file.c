@@ -113,8 +113,10 @@ static int write_page(rp_main_file *file, span part, rp_frame *frame, const uint
         memcpy(image + part.at - WAL_FRAME_HDRSIZE, bytes, (size_t)part.count);
         bytes = image;
     }
-    // Page 1 stays in memory, because applying a batch must not fail or wait for the disk.
-    bool spills = part.frame - view->captured > view->database->memory_pages && get4byte(frame->header) != 1;
+    // Page 1 stays in memory, because applying a batch must not fail or wait for the disk. Only its content shows that
+    // it is page 1, because from 3.55 on, SQLite writes the header of a frame after the page.
+    bool is_first = memcmp(bytes, rp_template_prefix, 16) == 0;
+    bool spills = part.frame - view->captured > view->database->memory_pages && !is_first;
     if (spills) file->would_block = true;
     if (page != NULL && !rp_page_is_shared(page) && (page->slot > 0) == spills) return rp_page_write(page, bytes);
     rp_page *fresh = NULL;

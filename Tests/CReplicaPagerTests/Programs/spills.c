@@ -1,5 +1,6 @@
 // Checks transactions that do not fit into memory, and compares their results with those of plain SQLite.
 
+#include <string.h>
 #include <unistd.h>
 
 #include "support.h"
@@ -36,7 +37,40 @@ static void replicate(rp_batch *batch, rp_database *follower, sqlite3 *reader, u
     free_entry(&e);
 }
 
-void check_spills(const char *directory) {
+// The methods of the pager's WAL file, and the frame header of page 1 that waits for its page.
+static const sqlite3_io_methods *wal_methods;
+static struct {
+    uint8_t bytes[24];
+    sqlite3_int64 offset;
+} held;
+
+// Writes page 1 before its frame header with an older SQLite, as 3.55 does. A header that no page follows only has a
+// new checksum, which the pager does not store.
+static int write_page_first(sqlite3_file *file, const void *bytes, int count, sqlite3_int64 offset) {
+    if (count == sizeof held.bytes && memcmp(bytes, "\0\0\0\1", 4) == 0) {
+        memcpy(held.bytes, bytes, sizeof held.bytes);
+        held.offset = offset;
+        return SQLITE_OK;
+    }
+    int rc = wal_methods->xWrite(file, bytes, count, offset);
+    if (rc == SQLITE_OK && held.offset > 0 && offset == held.offset + (int)sizeof held.bytes) {
+        rc = wal_methods->xWrite(file, held.bytes, sizeof held.bytes, held.offset);
+    }
+    held.offset = 0;
+    return rc;
+}
+
+static void reorder_writes(sqlite3 *writer) {
+    static sqlite3_io_methods methods;
+    sqlite3_file *wal = NULL;
+    OK(sqlite3_file_control(writer, "main", SQLITE_FCNTL_JOURNAL_POINTER, &wal));
+    wal_methods = wal->pMethods;
+    methods = *wal_methods;
+    methods.xWrite = write_page_first;
+    wal->pMethods = &methods;
+}
+
+static void check_order(const char *directory, bool reorders) {
     char *paths[2] = {path_in(directory, "spills", 0), path_in(directory, "spills", 1)};
     rp_database *copies[2];
     sqlite3 *readers[2], *writer, *plain;
@@ -47,6 +81,7 @@ void check_spills(const char *directory) {
     OK(rp_overlay_begin(copies[0], 1));
     OK(rp_connection_open(copies[0], RP_OVERLAY, &writer));
     OK(run(writer, "PRAGMA cache_size = 4"));
+    if (reorders) reorder_writes(writer);
     OK(sqlite3_open(":memory:", &plain));
     for (uint64_t index = 1; index <= sizeof statements / sizeof *statements; index++) {
         OK(run(plain, "%s", statements[index - 1]));
@@ -60,6 +95,8 @@ void check_spills(const char *directory) {
             EXPECT(statistics_of(copies[i]).page_buffers <= 2 * MEMORY_PAGES + 2);
             EXPECT(statistics_of(copies[i]).spill_files > 0);
             rp_connection_set_blocking(readers[i], false);
+            // Page 1 is never in a spill file.
+            OK(run(readers[i], "PRAGMA user_version"));
             run(readers[i], "PRAGMA integrity_check");
             EXPECT(rp_connection_take_would_block(readers[i]));
             rp_connection_set_blocking(readers[i], true);
@@ -78,4 +115,9 @@ void check_spills(const char *directory) {
         unlink(paths[i]);
         free(paths[i]);
     }
+}
+
+void check_spills(const char *directory) {
+    check_order(directory, false);
+    if (sqlite3_libversion_number() < 3055000) check_order(directory, true);
 }
