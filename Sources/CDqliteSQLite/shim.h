@@ -10,13 +10,40 @@ static inline int dqlite_sqlite3_set(sqlite3 *connection, int setting, int on) {
     return sqlite3_db_config(connection, setting, on, (int *)0);
 }
 
-// Lets a connection plan its queries as a library without SQLITE_ENABLE_STAT4 does. SQLite has no other switch for
-// this alone. The number of the optimization is the same in all versions.
-static inline void dqlite_sqlite3_ignore_stat4(sqlite3 *connection) {
-    const unsigned stat4 = 0x800;
-    if (sqlite3_compileoption_used("ENABLE_STAT4")) {
-        sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, connection, stat4);
-    }
+// Turns off the optimizations that would make libraries differ. SQLite has no other switch for them, and their bits are
+// the same in all versions.
+static inline void dqlite_sqlite3_limit_optimizations(sqlite3 *connection) {
+    // From 3.55 on, SQLite reads 64 bits. Earlier versions read the lower half.
+    sqlite3_uint64 disabled = 0;
+    // With STAT4, SQLite compiles a statement again for each new parameter that it compares with an indexed column.
+    // SQLITE_DBCONFIG_ENABLE_QPSG prevents that too, but then `LIKE ?` and partial indexes scan the table.
+    const sqlite3_uint64 stat4 = 0x800;
+    if (sqlite3_compileoption_used("ENABLE_STAT4")) disabled |= stat4;
+    // Before 3.44, Bloom filters lose rows of joins, for example if a collation equates texts of different lengths.
+    // From 3.47 to 3.49, they lose rows of IN with a compound subquery.
+    const sqlite3_uint64 bloom_filter = 0x80000;
+    const int version = sqlite3_libversion_number();
+    if (version < 3044000 || (version >= 3047000 && version < 3050000)) disabled |= bloom_filter;
+    if (disabled != 0) sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, connection, disabled);
+}
+
+// Gives a new connection the same behavior with every build of SQLite (rule 19). These are the defaults of SQLite's
+// own sources and of Debian. Apple's build, for example, has legacy_alter_table on. This does not read the database.
+//
+// It leaves out case_sensitive_like, because after that PRAGMA, SQLite rejects each schema that has LIKE in an index.
+static inline int dqlite_sqlite3_standardize(sqlite3 *connection) {
+    dqlite_sqlite3_limit_optimizations(connection);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_DEFENSIVE, 0);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_DQS_DDL, 1);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_DQS_DML, 1);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_ENABLE_FKEY, 0);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_ENABLE_QPSG, 0);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, 0);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_LEGACY_FILE_FORMAT, 0);
+    dqlite_sqlite3_set(connection, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1);
+    return sqlite3_exec(
+        connection, "PRAGMA automatic_index = 1; PRAGMA recursive_triggers = 0; PRAGMA reverse_unordered_selects = 0",
+        NULL, NULL, NULL);
 }
 
 // Loads an extension into a connection, whose SQL still cannot do so. Pass `*error` to sqlite3_free afterwards.

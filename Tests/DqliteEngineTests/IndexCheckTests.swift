@@ -268,6 +268,21 @@ import Testing
         #expect(try engine.session().query(Self.search).rows == Self.found)
     }
 
+    /// Release 0.10.0 records no build.
+    @Test(arguments: [[], [SQLiteVersion.build ^ 1]] as [[UInt64]])
+    func recordOfAnotherBuildDoesNotCount(builds: [UInt64]) throws {
+        let engine = try TestEngine()
+        let version = DefinitionVersion(kind: "sqlite", name: "", version: UInt64(sqlite3_libversion_number()))
+        let others: [DefinitionVersion] = builds.map { DefinitionVersion(kind: "build", name: "", version: $0) }
+        let list = DefinitionList(definitions: [version] + others)
+        try self.load(Self.index, into: engine, record: DefinitionRecord(list.protobufBytes()))
+        #expect(try engine.session().query(Self.search).rows == Self.found)
+        self.waitForCheck(of: engine)
+        // That release still finds its version, so it does not check again after a rollback.
+        let record: IndexRecord? = try self.records(of: engine).last??.indexes
+        #expect(record == IndexRecord() && record?.list.first == version)
+    }
+
     @Test func followerUsesAnIndexOnlyWhileEachEntryHasTheRecord() throws {
         let leader = try self.engine(Self.index)
         let follower = try TestEngine(leads: false)

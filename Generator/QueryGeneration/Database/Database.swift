@@ -20,7 +20,9 @@ final class Database {
         var connection: OpaquePointer?
         let code = sqlite3_open_v2(
             ":memory:", &connection, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_MEMORY, nil)
-        guard code == SQLITE_OK, let connection else { fatalError("SQLite cannot open an in-memory database") }
+        guard code == SQLITE_OK, let connection, dqlite_sqlite3_standardize(connection) == SQLITE_OK else {
+            fatalError("SQLite cannot open an in-memory database")
+        }
         self.connection = connection
     }
 

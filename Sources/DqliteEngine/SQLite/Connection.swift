@@ -93,10 +93,11 @@ final class Connection {
     }
 
     private func configure() throws(EngineError) {
+        let result = self.charged { dqlite_sqlite3_standardize(self.handle) }
+        guard result == SQLITE_OK else {
+            throw EngineError(code: UInt64(result), quoting: "cannot use the database: \(self.message)")
+        }
         try self.replaceFunctions()
-        // With STAT4, SQLite compiles a statement again for each new parameter that it compares with an indexed
-        // column. SQLITE_DBCONFIG_ENABLE_QPSG prevents that too, but then `LIKE ?` and partial indexes scan the table.
-        dqlite_sqlite3_ignore_stat4(self.handle)
         // Like dqlite, enable foreign keys. SQLite disables them by default.
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_ENABLE_FKEY, 1)
         _ = dqlite_sqlite3_set(self.handle, SQLITE_DBCONFIG_DEFENSIVE, 1)

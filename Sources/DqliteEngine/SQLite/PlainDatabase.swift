@@ -47,6 +47,7 @@ package final class PlainDatabase {
             let reason = String(cString: strerror(sqlite3_system_errno(self.handle)))
             throw EngineError(code: FailureCode.cannotOpen, message: reason)
         }
+        guard dqlite_sqlite3_standardize(self.handle) == SQLITE_OK else { throw self.error }
         sqlite3_progress_handler(
             self.handle, 1000, { Unmanaged<Interruption>.fromOpaque($0!).takeUnretainedValue().isRequested ? 1 : 0 },
             Unmanaged.passUnretained(interruption).toOpaque())

@@ -6,6 +6,22 @@ package enum SQLiteVersion {
     /// The version of the library that the process has loaded, such as "3.45.3".
     package static var running: String { self.text(sqlite3_libversion_number()) }
 
+    /// A digest of the options with which that library was built. One version computes other results with some of them,
+    /// such as ICU.
+    static let build: UInt64 = {
+        var options: [String] = []
+        while let option = sqlite3_compileoption_get(Int32(options.count)) { options.append(String(cString: option)) }
+        return SQLiteVersion.digest(ofOptions: options)
+    }()
+
+    /// Returns a digest of the rows of `PRAGMA compile_options`. It leaves out those that only describe the platform, a
+    /// limit, or a default, so that one package has the same digest on all machines. An unknown option counts.
+    static func digest(ofOptions options: [String]) -> UInt64 {
+        let harmless = ["ATOMIC_INTRINSICS", "COMPILER", "DEFAULT_", "HAVE_", "MAX_", "MUTEX_", "THREADSAFE"]
+        let text = options.filter { option in !harmless.contains { option.hasPrefix($0) } }.joined(separator: " ")
+        return text.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+    }
+
     /// The end of a message about a difference between two versions.
     static let advice: String = #"see "Upgrade SQLite" in docs/upgrading.md"#
 

@@ -73,6 +73,22 @@ enum SelfTest {
         }
         if let problem = try Self.wrongAssumptionAboutKeys() { throw Self.failure(problem) }
         try Self.checkQueryOnly()
+        try Self.checkJoin()
+    }
+
+    /// The Bloom filters of old versions lose rows of this join, and some builds ignore the call that turns them off.
+    private static func checkJoin() throws(EngineError) {
+        let database = try PlainDatabase.inMemory()
+        for sql in [
+            "PRAGMA temp_store = MEMORY", "CREATE TABLE a (x TEXT COLLATE RTRIM)",
+            "CREATE TABLE b (y TEXT COLLATE RTRIM)", "INSERT INTO a VALUES ('p'), ('q')",
+            "INSERT INTO b VALUES ('p '), ('q '), ('p')",
+        ] {
+            try database.run(sql)
+        }
+        guard try database.number("SELECT count(*) FROM b JOIN a ON x = y") == 3 else {
+            throw Self.failure("a join with a collation loses rows; use version 3.44 or newer")
+        }
     }
 
     /// The engine only compiles this PRAGMA, and keeps the statements that it has compiled before.
