@@ -182,7 +182,11 @@ struct MigrationRunner {
         }
         for drop in drops { try self.database.run(drop) }
         try self.database.run("COMMIT")
-        for name in MigrationScript.sessionPragmas { try self.database.run("PRAGMA \(name) = OFF") }
+        // After `PRAGMA case_sensitive_like` with any value, SQLite rejects LIKE in an index or a generated column.
+        let ignoresCase: Bool = self.database.literal(of: "'a' LIKE 'A'") == "1"
+        for name in MigrationScript.sessionPragmas where name != "case_sensitive_like" || !ignoresCase {
+            try self.database.run("PRAGMA \(name) = OFF")
+        }
     }
 
     /// Updates ``unresolved`` after a migration.
