@@ -22,6 +22,9 @@ extension DqliteClient {
     /// the dqlite encoding. If a key refers to columns that are not unique, the check skips its table, and logs a
     /// warning.
     ///
+    /// A rebuilt table keeps its counter of AUTOINCREMENT, unless the migration names `sqlite_sequence`. If the list
+    /// ends with repeatable migrations, the last transaction creates their missing indexes, triggers, and views again.
+    ///
     /// If the leader cannot use a function or a collation yet, this waits. An instance that has newer ones than the
     /// leader takes the leadership first.
     ///
@@ -216,6 +219,10 @@ extension DqliteClient {
                         try await transaction.execute("DELETE FROM dqlite_migration_unordered WHERE name = \(name)")
                     }
                     for query in history.record(migration) { try await transaction.execute(query) }
+                    if step.kind != .record, steps.count == 1 {
+                        let repeatables: [DqliteMigration] = plan.lastRepeatables(in: history)
+                        try await self.restoreObjects(of: repeatables, in: transaction, until: end)
+                    }
                     progress.begin(migration.name, "Replicating a migration")
                 }
                 return step
@@ -227,6 +234,29 @@ extension DqliteClient {
             guard error.outcome == .notCommitted else { throw error }
             self.note(error, session.leader)
             return MigrationPlan.Step(kind: .apply, migrations: [])
+        }
+    }
+
+    /// Creates the indexes, triggers, and views of repeatable migrations again if other migrations have dropped them.
+    ///
+    /// Call this only in the last step, because a view or a trigger can make the renaming of a table fail. Running the
+    /// whole migrations again would also repeat their changes of rows.
+    private func restoreObjects(
+        of migrations: [DqliteMigration], in transaction: DqliteTransaction, until deadline: NIODeadline
+    ) async throws(DqliteError) {
+        let objects = CreatedObjects(by: migrations.map(\.sql))
+        if objects.isEmpty { return }
+        let rows: DqliteRowSequence = try await transaction.query(
+            "SELECT type, name FROM main.sqlite_schema", options: self.options(until: deadline))
+        let schema: [(String, String)] = try await rows.decode((String, String).self).collect()
+        let missing: [(script: Int, sql: String)] = objects.missing(in: schema.map { (type: $0.0, name: $0.1) })
+        for (index, migration) in migrations.enumerated() {
+            let sql: String = missing.filter { $0.script == index }.map(\.sql).joined(separator: "\n")
+            if sql.isEmpty { continue }
+            self.logger.notice(
+                "Creating the dropped objects of a repeatable migration again",
+                metadata: ["dqlite.database": "\(self.configuration.database)", "name": "\(migration.name)"])
+            try await self.apply(DqliteMigration(migration.name, sql: sql), in: transaction, until: deadline)
         }
     }
 
@@ -256,9 +286,14 @@ extension DqliteClient {
         }
         do throws(DqliteError) {
             let keys = try await ForeignKeyCheck(in: transaction) { self.options(until: deadline) }
-            for batch in MigrationBatches.split(migration.sql) {
-                try await transaction.execute(DqliteQuery(unsafeSQL: batch), options: self.options(until: deadline))
+            var queries: [DqliteQuery] = MigrationBatches.split(migration.sql).map { DqliteQuery(unsafeSQL: $0) }
+            if AutoincrementCounters.areAtRisk(in: migration.sql),
+                let query = try await AutoincrementCounters.save(
+                    in: transaction, options: { self.options(until: deadline) })
+            {
+                queries.append(query)
             }
+            for query in queries { try await transaction.execute(query, options: self.options(until: deadline)) }
             for error in try await keys.run() {
                 self.logger.warning(
                     "A migration leaves a foreign key that cannot be checked",

@@ -52,7 +52,13 @@ struct MigrationGroups {
         // The migrations without a check rely on intact keys.
         if !history.isNew { try await send(checkingKeys: true) }
         for (index, migration) in group.enumerated() {
+            var counters: DqliteQuery?
+            if AutoincrementCounters.areAtRisk(in: migration.sql) {
+                if !pending.isEmpty { try await send(checkingKeys: false) }
+                counters = try await AutoincrementCounters.save(in: transaction, options: options)
+            }
             pending += MigrationBatches.split(migration.sql).map { DqliteQuery(unsafeSQL: $0) }
+            if let counters { pending.append(counters) }
             pending += history.record(migration)
             let checksKeys: Bool = self.members[migration.name] == true || index == group.count - 1
             // The requests of one round trip share a timeout, so each round trip needs the remaining time.

@@ -107,6 +107,14 @@ struct MigrationPlan {
         }.map(\.name)
     }
 
+    /// Returns the repeatable migrations that a new database runs after all others, if this database has their texts.
+    func lastRepeatables(in history: MigrationHistory) -> [DqliteMigration] {
+        // A newer program may have dropped their objects for good.
+        if let last = history.ordered.last, !self.migrations.contains(where: { $0.name == last.name }) { return [] }
+        let start: Int = self.migrations.lastIndex { $0.schedule != .whenChanged }.map { $0 + 1 } ?? 0
+        return self.migrations[start...].filter { history.unordered[$0.name] == $0.checksum }
+    }
+
     private static func check(_ migration: DqliteMigration, _ checksum: String) throws(DqliteError) {
         guard checksum != migration.checksum, checksum != migration.checksumBeforeConversion else { return }
         throw DqliteError(
