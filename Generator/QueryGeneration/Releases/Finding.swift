@@ -2,7 +2,7 @@
 struct Finding {
     /// The raw value is the name in a line `accept:`.
     enum Kind: String {
-        case edited, removed, order, repeatable
+        case edited, removed, order, repeatable, schema
         case fails, meaning, view, null, `enum`, type
         case required, unique, check, reference, lost, replace, copy
     }
@@ -27,6 +27,8 @@ struct Finding {
         case .edited, .removed: "restore it, and put the change into a new migration"
         case .order: "give it a number after those of the deployed migrations"
         case .repeatable: "add a numbered migration, which can be empty"
+        case .schema:
+            "change the new migrations so that both end with the same schema, for example with DROP IF EXISTS"
         case .fails:
             "first deploy a release whose statements work on both schemas, with \"ignored: TABLE.COLUMN\" for a "
                 + "column that goes, and then this change"

@@ -74,6 +74,9 @@ struct ReleaseCheck {
             guard hasSteps else { continue }
             ErrorOutput.begin(migration.source, at: 0)
             database = try Self.applying([migration], to: database, self.settings)
+            if migration.name == pending.last?.name {
+                try UpgradedSchema.restoreObjects(of: self.release.migrations, in: database)
+            }
             do throws(SQLError) {
                 for (column, problem) in try steps[steps.count - 1].miscopiedColumns(migration.sql, self.settings)
                 where old.schema.table(column.table) != nil {
@@ -84,10 +87,11 @@ struct ReleaseCheck {
             }
             try compare()
         }
-        if hasSteps { return }
-        // No database can take these steps, so compare only their result.
+        let upgraded: Database = database
         database = try Self.applying(self.release.migrations, to: Database(), self.settings)
-        try compare()
+        // If no database can take these steps, compare only their result.
+        guard hasSteps else { return try compare() }
+        for finding in try UpgradedSchema.differences(of: upgraded, from: database) { self.report(finding) }
     }
 
     private static func applying(_ migrations: [Migration], to database: Database, _ settings: Configuration)
