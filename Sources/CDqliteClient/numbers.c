@@ -46,6 +46,8 @@ void dqlc_text_of_real(double real, char text[DQLC_NUMBER_SIZE]) {
     char local[64];
     // SQLite gives zero no sign.
     snprintf(local, sizeof local, "%.15g", real == 0 ? 0 : real);
+    // Newer versions of SQLite also add digits if the text would otherwise be another number.
+    if (strtod(local, NULL) != real) snprintf(local, sizeof local, "%.17g", real);
     size_t whole = strspn(local, "-0123456789");
     const char *rest = local + whole + strcspn(local + whole, "0123456789e");
     snprintf(text, DQLC_NUMBER_SIZE, "%.*s.%s%.24s", (int)whole, local, is_digit(*rest) ? "" : "0", rest);

@@ -11,6 +11,20 @@ static bool is_close(double actual, double expected) {
     return actual == expected || (isfinite(expected) && fabs(actual - expected) <= fabs(expected) * 0x1p-51);
 }
 
+static double real_of(const char *text) {
+    char local[64];
+    snprintf(local, sizeof local, "%s", text);
+    char *point = strchr(local, '.');
+    if (point) *point = *localeconv()->decimal_point;
+    return strtod(local, NULL);
+}
+
+// Returns the text of a REAL with 15 digits, or NULL if that is another number.
+static const char *short_text(double real, char text[64]) {
+    sqlite3_snprintf(64, text, "%!.15g", real);
+    return real_of(text) == real ? text : NULL;
+}
+
 static void compare_row(const dqlite_client_stmt *row, sqlite3_stmt *expected) {
 #define HOLDS(condition) check(condition, sqlite3_column_name(expected, column), NULL, __FILE__, __LINE__)
     const char *texts[128];
@@ -22,8 +36,17 @@ static void compare_row(const dqlite_client_stmt *row, sqlite3_stmt *expected) {
         HOLDS(dqlite_client_column_int64(row, column) == sqlite3_column_int64(expected, column));
         HOLDS(is_close(dqlite_client_column_double(row, column), sqlite3_column_double(expected, column)));
         const char *text = (const char *)sqlite3_column_text(expected, column);
-        HOLDS(text && texts[column] ? strcmp(texts[column], text) == 0 : text == texts[column]);
-        HOLDS(dqlite_client_column_size(row, column) == sqlite3_column_bytes(expected, column));
+        if (dqlite_client_column_type(row, column) == SQLITE_FLOAT) {
+            // Versions of SQLite differ in the digits that they write.
+            char buffer[64];
+            text = short_text(sqlite3_column_double(expected, column), buffer);
+            HOLDS(real_of(texts[column]) == sqlite3_column_double(expected, column) && !strchr(texts[column], ','));
+            HOLDS(!text || strcmp(texts[column], text) == 0);
+            HOLDS(dqlite_client_column_size(row, column) == (int)strlen(texts[column]));
+        } else {
+            HOLDS(text && texts[column] ? strcmp(texts[column], text) == 0 : text == texts[column]);
+            HOLDS(dqlite_client_column_size(row, column) == sqlite3_column_bytes(expected, column));
+        }
         HOLDS(dqlite_client_column_blob(row, column) == texts[column]);
     }
 }

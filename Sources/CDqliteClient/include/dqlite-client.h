@@ -327,9 +327,9 @@ DQLITE_CLIENT_API int dqlite_client_column_type(const dqlite_client_stmt *stmt, 
 // Return a number. Text counts as far as it begins with one, and NULL is 0. Integers are truncated and clamped.
 DQLITE_CLIENT_API int64_t dqlite_client_column_int64(const dqlite_client_stmt *stmt, int column);
 DQLITE_CLIENT_API double dqlite_client_column_double(const dqlite_client_stmt *stmt, int column);
-// Return the bytes of a TEXT or BLOB, or the text of a number, followed by a NUL. A FLOAT gets 15 significant digits.
-// Return NULL for NULL, or if there is no memory for the text of a number. The bytes are valid until the next
-// dqlite_client_step(), dqlite_client_reset(), or dqlite_client_finalize() of this statement.
+// Return the bytes of a TEXT or BLOB, or the text of a number, followed by a NUL. A FLOAT gets 15 significant digits,
+// or 17 if its value needs them. Return NULL for NULL, or if there is no memory for the text of a number. The bytes are
+// valid until the next dqlite_client_step(), dqlite_client_reset(), or dqlite_client_finalize() of this statement.
 DQLITE_CLIENT_API const char *dqlite_client_column_text(const dqlite_client_stmt *stmt, int column);
 DQLITE_CLIENT_API const void *dqlite_client_column_blob(const dqlite_client_stmt *stmt, int column);
 // Returns the number of these bytes, without the added NUL.
