@@ -113,6 +113,8 @@ class _Insert:
             rows = sorted(cursor.fetchall(), key=self.key_of)
             self.check([self.key_of(row) for row in rows])
             self.context._insertmanyvalues_rows.extend(rows)
+        # The cursor knows only the count of the last statement.
+        cursor.rowcount = len(self.context._insertmanyvalues_rows)
 
     def group(self, rows: Sequence[Sequence[object]]) -> list[list[Sequence[object]]]:
         dialect, option = self.context.dialect, "insertmanyvalues_page_size"

@@ -133,6 +133,10 @@ class _Cursor:
     def rowcount(self) -> int:
         return self._cursor.rowcount
 
+    @rowcount.setter
+    def rowcount(self, count: int) -> None:
+        self._cursor.rowcount = count
+
     @property
     def lastrowid(self) -> int | None:
         return self._cursor.lastrowid

@@ -90,6 +90,12 @@ class Inserts(unittest.TestCase):
                 self.assertEqual(self.flush(session, new_items(1500)), 3)
         self.assertEqual(write(self.start(), lambda session: self.flush(session, new_items(1500))), 3)
 
+    def test_the_rowcount_has_all_rows(self) -> None:
+        with self.start().begin() as connection:
+            statement = insert(Item).returning(Item.id, sort_by_parameter_order=True)
+            result = connection.execute(statement, [{"name": str(number)} for number in range(40)])
+            self.assertEqual((result.rowcount, len(result.all())), (40, 40))
+
     def test_the_dialect_for_asyncio_does_the_same(self) -> None:
         async def run(schema: str, count: int) -> int:
             engine = create_async_engine(self.start(schema).url.set(drivername="sqlite+dqlite_async"))
