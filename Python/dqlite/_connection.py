@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from types import CoroutineType, GeneratorType, TracebackType
 from typing import Final, Literal, Self, TypeVar, overload
 
-from . import _errors, _library
+from . import _drops, _errors, _library
 from ._batch import Batch
 from ._cursor import Cursor, RowFactory, Transaction, invalid_text
 from ._errors import NotSupportedError, ProgrammingError
@@ -85,6 +85,8 @@ class Connection:
         # strong reference would form a cycle with the traceback, and keep a dropped connection open.
         self._open_errors: list[weakref.ref[_errors.Error]] = []
         self._is_closed = self._is_interrupted = False
+        # Whether foreign keys would be on in sqlite3 too.
+        self._has_asked_for_keys = _drops.turns_keys_on(setup)
         addresses = addresses if isinstance(addresses, str) else ",".join(addresses)
         self._waits_for_lock = timeout != 0
         # The timeout of the call ends the wait for the write lock.
@@ -208,6 +210,7 @@ class Connection:
             self._check_outside_of_function("commit")
             self._open_errors.clear()
             if self._client.transaction_state():
+                self._check_drops()
                 self._client.commit()
 
     def rollback(self) -> None:
@@ -312,6 +315,8 @@ class Connection:
                 self._run_count += 1
             try:
                 results.append(_check_result(function(self)))
+                if not outer_run:
+                    self._check_drops()
             except Exception as failure:
                 # A signal handler has raised this, for example to enforce a time limit.
                 if self._client.was_signaled():
@@ -408,7 +413,27 @@ class Connection:
         with self._lock:
             return self._client.can_batch_rows()
 
+    def _suspend_keys_for(self, sql: str) -> bool:
+        """Turns foreign keys off if the SQL is a DROP TABLE that needs this. If so, call `_resume_keys` after it."""
+        with self._lock:
+            return _drops.suspend_keys(self, sql)
+
+    def _resume_keys(self) -> None:
+        with self._lock:
+            _drops.resume_keys(self)
+
     # The rest is for cursors, which hold the lock.
+
+    def _note_keys(self, sql: str) -> None:
+        # In a transaction, the PRAGMA only undoes an earlier one.
+        if _drops.turns_keys_on(sql) and not self.in_transaction:
+            self._has_asked_for_keys = True
+
+    def _check_drops(self) -> None:
+        """Call this before a commit."""
+        if self._transaction and self._transaction.dropped_tables and self._has_open_transaction():
+            for table in self._transaction.dropped_tables:
+                table.check(self)
 
     def _iterate(self, items: Iterable[T]) -> Iterator[T]:
         """Refuses an iterator that an earlier run of a repeatable function has passed to executemany()."""

@@ -9,6 +9,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
+from ._drops import DroppedTable, follow_rename, may_commit
 from ._errors import Error, OperationalError, Outcome, ProgrammingError
 from ._many import ManyRuns
 from ._statement import CHANGING_VERBS, Parameters, Statement, first_word, values_for
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from ._library import BatchResult
 
 RowFactory = Callable[["Cursor", tuple[Any, ...]], object]
+_WATCHED_VERBS = frozenset(["ALTER", "COMMIT", "END", "PRAGMA"])
 
 
 def _widen(error: Error, outcome: Outcome) -> Error:
@@ -34,6 +36,7 @@ class Transaction:
     """The state of a transaction that its cursors need."""
 
     has_written = is_rolled_back = False
+    dropped_tables: tuple[DroppedTable, ...] = ()
     _remainders: weakref.WeakSet[Statement] | None = None
 
     def add(self, remainder: Statement) -> None:
@@ -92,6 +95,8 @@ class Cursor:
                     raise ProgrammingError("the SQL has no statement, and so no parameters")
                 return self
             try:
+                if statement.verb in _WATCHED_VERBS:
+                    self._watch_keys(statement)
                 self._rows, has_more, changes, self.lastrowid = self._start(statement, parameters)
                 self.description = statement.handle.description()
                 if has_more:
@@ -146,6 +151,9 @@ class Cursor:
             if commits:
                 connection.commit()
             try:
+                if connection._transaction and connection._transaction.dropped_tables and may_commit(script):
+                    connection._check_drops()
+                connection._note_keys(script)
                 connection._begin_for("")
                 if has_statements:
                     connection._client.run_script(script)
@@ -224,6 +232,15 @@ class Cursor:
         except Error as error:
             connection._note(error, may_commit=False)
             raise
+
+    def _watch_keys(self, statement: Statement) -> None:
+        connection = self.connection
+        if statement.verb == "PRAGMA":
+            connection._note_keys(statement.sql)
+        elif statement.verb != "ALTER":
+            connection._check_drops()
+        elif connection._transaction:
+            follow_rename(connection._transaction.dropped_tables, statement.sql)
 
     def _run_each(self, statement: Statement, items: Iterator[Parameters], may_read_ahead: bool) -> Iterator[int]:
         """Yields the numbers of changed rows. An iterator would lose the items that were read ahead of an error."""

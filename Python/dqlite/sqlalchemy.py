@@ -83,6 +83,16 @@ def _call(connection: dqlite.Connection, method: Callable[..., object], *argumen
         raise
 
 
+def _drop(cursor: Any, sql: str, parameters: Any) -> None:
+    """Alembic rebuilds a table by dropping it, and relies on the default of sqlite3, in which foreign keys are off."""
+    has_suspended = cursor.connection._suspend_keys_for(sql)
+    try:
+        cursor.execute(sql, parameters)
+    finally:
+        if has_suspended and not cursor.connection._is_closed:
+            cursor.connection._resume_keys()
+
+
 def _level_in(url: URL) -> IsolationLevel | None:
     for name in url.normalized_query.get("isolation_level", ()):
         if (level := name.replace("_", " ").replace("+", " ").upper()) not in _LEVELS:
@@ -179,8 +189,12 @@ class Dialect(SQLiteDialect):
         return _is_autocommit(_unwrap(dbapi_conn))
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
-        _lock_if_needed(cursor.connection, statement, context)
-        _call(cursor.connection, cursor.execute, statement, parameters)
+        connection = cursor.connection
+        _lock_if_needed(connection, statement, context)
+        if first_word(statement) == "DROP" and not _is_autocommit(connection):
+            _call(connection, _drop, cursor, statement, parameters)
+        else:
+            _call(connection, cursor.execute, statement, parameters)
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         _lock_if_needed(cursor.connection, statement, context)

@@ -34,7 +34,8 @@ class _Connection:
 
     # Reading these never waits.
     _PLAIN = frozenset(["autocommit", "isolation_level", "timeout", "_call_limit", "_owns"])
-    _METHODS = frozenset(["commit", "rollback", "reset_session", "_can_batch_rows"])
+    _METHODS = frozenset(
+        ["commit", "rollback", "reset_session", "_can_batch_rows", "_suspend_keys_for", "_resume_keys"])
     _worker: Worker
 
     def __init__(self, connection: dqlite.Connection) -> None:

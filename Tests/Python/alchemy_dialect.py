@@ -1,5 +1,6 @@
 """Tests of the dialect with one node. Cutting the link to it ends all sessions, as a failover does."""
 
+import asyncio
 import contextlib
 import itertools
 import signal
@@ -10,6 +11,7 @@ import unittest
 
 from local_nodes import wait_until
 from sqlalchemy import ForeignKey, MetaData, Table, create_engine, event, exc, inspect, make_url, select, text
+from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship, sessionmaker
 
 import dqlite
@@ -318,6 +320,83 @@ class Drops(WithNode):
                     function(connection)
                 self.assertRaises(exc.IntegrityError, write, self.engine, lambda session: drop(session.connection()))
                 self.assertEqual(self.children(), [(1,)])
+
+    def rebuild(self, connection, condition="1"):
+        for sql in [
+            'CREATE TABLE n (id INTEGER PRIMARY KEY, up REFERENCES "Par""ent" ON DELETE CASCADE)',
+            f'INSERT INTO n SELECT * FROM "Par""ent" WHERE {condition}', 'DROP TABLE "Par""ent"',
+            'ALTER TABLE n RENAME TO "Par""ent"',
+        ]:
+            connection.exec_driver_sql(sql)
+
+    def test_a_rebuild_keeps_the_children_and_the_keys(self):
+        def migrate(connection):
+            self.rebuild(connection)
+            self.assertEqual(pragma(connection), 1)
+
+        async def with_asyncio():
+            engine = create_async_engine(self.engine.url.set(drivername="sqlite+dqlite_async"))
+            async with engine.begin() as connection:
+                await connection.run_sync(migrate)
+            await engine.dispose()
+
+        for action in "CASCADE", "SET NULL", "NO ACTION", "RESTRICT":
+            self.other.executescript('DROP TABLE IF EXISTS "a child"; DROP TABLE IF EXISTS "Par""ent"')
+            self.fill(action)
+            for level in "SERIALIZABLE", "READ COMMITTED":
+                with self.create(isolation_level=level).begin() as connection:
+                    migrate(connection)
+            write(self.engine, lambda session: migrate(session.connection()))
+            asyncio.run(with_asyncio())
+            self.assertEqual(self.children(), [(1,)])
+
+    def test_no_commit_leaves_rows_without_a_parent(self):
+        self.fill("CASCADE")
+        for name, commit in {
+            "SQLAlchemy": lambda connection: connection.commit(),
+            "SQL": lambda connection: connection.exec_driver_sql("END"),
+            "driver": lambda connection: connection.connection.commit(),
+            "script": lambda connection: connection.connection.executescript("SELECT 1; COMMIT"),
+        }.items():
+            with self.subTest(name), self.engine.connect() as connection:
+                self.rebuild(connection, "0")
+                connection.exec_driver_sql('ALTER TABLE "Par""ent" RENAME TO other')
+                with self.assertRaisesRegex((exc.IntegrityError, dqlite.IntegrityError), "without a parent"):
+                    commit(connection)
+        self.assertEqual(self.other.execute('SELECT id FROM "Par""ent"').fetchall(), [(1,)])
+
+    def test_rows_that_had_no_parent_do_not_prevent_a_rebuild(self):
+        self.fill("CASCADE")
+        with self.create(set_pragma).begin() as connection:
+            connection.exec_driver_sql('INSERT INTO "a child" VALUES (7)')
+        with self.engine.begin() as connection:
+            self.rebuild(connection)
+        with self.assertRaisesRegex(exc.IntegrityError, "without a parent"), self.engine.begin() as connection:
+            self.rebuild(connection, "0")
+        self.assertEqual(self.children(), [(1,), (7,)])
+
+    def test_a_drop_that_fails_or_is_undone_leaves_the_keys_on(self):
+        self.fill("CASCADE")
+        with self.engine.begin() as connection:
+            self.assertRaises(exc.OperationalError, connection.exec_driver_sql, 'DROP TABLE "Par""ent" now')
+            with connection.begin_nested() as savepoint:
+                connection.exec_driver_sql('DROP TABLE "Par""ent"')
+                savepoint.rollback()
+            self.assertEqual(pragma(connection), 1)
+        self.assertEqual(self.children(), [(1,)])
+
+    def test_the_keys_stay_on_if_the_program_has_asked_for_them(self):
+        self.fill("CASCADE")
+        for engine in [
+            self.create(connect_args={"setup": "PRAGMA foreign_keys = ON"}),
+            self.create(lambda raw, _: raw.cursor().execute("pragma FOREIGN_KEYS=1")),
+            self.create(lambda raw, _: raw.executescript("PRAGMA foreign_keys('true')")),
+        ]:
+            with self.assertRaisesRegex(exc.IntegrityError, "delete or change"), engine.begin() as connection:
+                self.rebuild(connection)
+        with self.assertRaisesRegex(exc.IntegrityError, "delete or change"):
+            Table('Par"ent', MetaData()).drop(self.create(isolation_level="AUTOCOMMIT"))
+        self.assertEqual(self.children(), [(1,)])
 
     def test_a_drop_without_foreign_keys(self):
         self.fill("CASCADE")

@@ -65,20 +65,15 @@ def upgrade(storage, database, library):
     command.upgrade(library, "head")
 
 
-def upgrade_with_setup(storage, database, library):
-    if isinstance(storage, Cluster):
-        library.set_main_option("sqlalchemy.url", f"{storage.url(database)}&setup=PRAGMA foreign_keys=OFF")
-    command.upgrade(library, "head")
-
-
 def upgrade_offline(storage, database, library):
     command.upgrade(library, "r1:head", sql=True)
     storage.pipe(database, f"{KEYS_OFF};\n{library.output_buffer.getvalue()}")
 
 
 def expect_refusal(storage, database, library):
-    """The nodes must refuse the migration, and so keep the data that sqlite3 has without it."""
+    """If a program asks for the keys, the nodes must refuse, and keep the data that sqlite3 has without the run."""
     if isinstance(storage, Cluster):
+        library.set_main_option("sqlalchemy.url", f"{storage.url(database)}&setup=PRAGMA foreign_keys=ON")
         try:
             command.upgrade(library, "head")
         except DBAPIError as error:
@@ -97,8 +92,7 @@ def expect_offline_refusal(storage, database, library):
 def migrate(storage):
     rows = {}
     for run, migrations in [
-        (upgrade, [refill, refill_in_transaction, replace, rebuild_with_script, vacuum]),
-        (upgrade_with_setup, [rebuild_in_batch]),
+        (upgrade, [refill, refill_in_transaction, replace, rebuild_with_script, rebuild_in_batch, vacuum]),
         (upgrade_offline, [refill, replace, rebuild_in_batch]),
         (expect_refusal, [rebuild_in_batch]),
         (expect_offline_refusal, [rebuild_in_batch]),

@@ -38,7 +38,7 @@ PROGRAMS = [
     "fastapi_service", "huey_tasks", "kombu_queue", "optuna_study", "persistent_queue", "sqlite_utils_tables",
 ]
 # These run once, without restarts.
-MIGRATIONS = ["alembic_foreign_keys", "pandas_tables"]
+MIGRATIONS = ["alembic_foreign_keys", "alembic_revisions", "pandas_tables"]
 RESTARTS = 10
 forking = multiprocessing.get_context("fork")
 
