@@ -3,17 +3,24 @@ internal import DqliteSQL
 
 /// The rows that DROP TABLE has cost other tables in the open transaction, and that it has not restored (rule 91).
 ///
-/// A migration can count on the actions of foreign keys, and then refill or replace the tables that they have emptied.
-/// So only the commit fails. A loss ends as soon as its table has enough rows again, because later statements may then
-/// delete some on purpose.
+/// A migration can count on the actions of foreign keys, and then refill or drop the tables that they have emptied. So
+/// only the commit fails. A loss ends as soon as the saved rows are back, because later statements may then delete some
+/// on purpose.
+///
+/// The ledger learns what a statement has done only before the next one, from the database. So it does not matter
+/// whether a statement succeeds, fails, or is undone.
 struct DropLedger {
     private struct Loss {
+        /// The kind of the last statement that can have affected the loss, unless the ledger has looked since.
+        enum Event { case drop, definition, write }
+
+        let number: Int
         var rows: RowsAtRisk
-        /// Whether a statement has named the table since the last count.
-        var wasNamed = true
-        /// The connection's total number of changes below which the table cannot have enough rows again. Without this,
-        /// a refill row by row would count the table after each row.
+        var event: Event? = .drop
+        /// The connection's total number of changes below which the rows cannot be back. Without this, a refill row by
+        /// row would read the table after each row.
         var enoughChanges: Int64 = 0
+        var verdictCount = 0
     }
 
     /// The maximum number of losses, of which each savepoint keeps a copy.
@@ -22,16 +29,31 @@ struct DropLedger {
     private var losses: [Loss] = []
     /// The savepoints that have begun since ``isActive`` was set, with the losses before each.
     private var savepoints: [(name: [UInt8], losses: [Loss])] = []
+    private var lossCount = 0
+    /// The losses on which a statement may have depended. No rollback makes the client forget what it has read.
+    private var seen: Set<Int> = []
+    /// The tables of the last statement, because a refill row by row repeats it.
+    private var last: (sql: String, tables: Bytecode.Tables)?
     private var beganWithSavepoint = false
     /// Whether the ledger has to learn of the transaction's savepoints.
     private(set) var isActive = false
 
     var hasLosses: Bool { !self.losses.isEmpty }
 
-    /// Call this before the DROP TABLE runs. If it fails, or changes nothing, the next count removes the rows again.
-    mutating func add(_ rows: [RowsAtRisk]) throws(EngineError) {
-        try self.checkSize(adding: rows.count)
-        self.losses += rows.map { Loss(rows: $0) }
+    /// Call this before the DROP TABLE runs. If it fails, or changes nothing, the next statement finds no loss.
+    mutating func add(_ risks: [RowsAtRisk]) throws(EngineError) {
+        try self.checkSize(adding: risks.count)
+        for rows in risks {
+            if let index = self.losses.lastIndex(where: { $0.rows.table.id == rows.table.id }),
+                self.losses[index].rows.absorb(rows)
+            {
+                self.losses[index].event = .drop
+            } else {
+                self.lossCount += 1
+                self.losses.append(Loss(number: self.lossCount, rows: rows))
+            }
+        }
+        self.last = nil
         self.isActive = true
     }
 
@@ -64,6 +86,7 @@ struct DropLedger {
         case .rollbackTo(let name):
             let position: Int? = self.position(of: name)
             self.losses = position.map { self.savepoints[$0].losses } ?? []
+            self.last = nil
             self.savepoints.removeSubrange((position.map { $0 + 1 } ?? 0)...)
         case .begin, .commit, .rollback, .write: break
         }
@@ -71,77 +94,61 @@ struct DropLedger {
 
     private func position(of name: [UInt8]) -> Int? { self.savepoints.lastIndex { $0.name == name } }
 
-    // MARK: Writes
+    // MARK: Statements
 
-    /// Forgets the losses that earlier statements have made up for, and notes which tables the next write names.
-    ///
-    /// - Parameter definitions: The SQL of the views and triggers that the statement uses.
-    mutating func willWrite(
-        _ statement: Statement, through definitions: [String], on connection: Connection
-    ) throws(EngineError) {
-        let (words, indirect): ([String], [String]) = (Self.words(of: statement.sql), definitions.flatMap(Self.words))
-        let (named, isDefinition): (Set<String>, Bool) = (
-            Set(words + indirect), statement.traits.contains(.isDefinition)
-        )
-        let storesRows: Bool = !isDefinition || words.first == "create" && words.prefix(3).contains("table")
-        // An UPDATE also reads its own table, and names each column that it stores.
-        let isUpdate: Bool = words.first == "update" || words.first == "with" && named.contains("update")
-        let hasQuery: Bool = named.contains("select")
-        let direct: [String] = isUpdate ? words.filter { $0 != "*" || hasQuery } : Array(words.drop { $0 != "select" })
-        let query: [String] = direct + indirect
-        let changes: Int64 = connection.counts.total
+    /// Forgets the losses that earlier statements have made up for, and notes what the next one does with the others.
+    mutating func willRun(_ statement: Statement, with writer: Writer) throws(EngineError) {
+        let connection = writer.connection
+        try self.settle(isFinal: false, on: connection)
+        guard self.hasLosses else { return }
+        let sql = statement.sql
+        let isDefinition = statement.traits.contains(.isDefinition)
+        var tables = Bytecode.Tables()
+        if let last, last.sql.utf8.elementsEqual(sql.utf8) {
+            tables = last.tables
+        } else if !isDefinition || SQLText.withBytes(of: sql, { SQLText.begins($0, with: "CREATE") }) {
+            // ALTER and DROP open tables too, but pass no rows on.
+            tables = try writer.tables(of: statement)
+        }
+        self.last = isDefinition ? nil : (sql, tables)
+        for index in self.losses.indices {
+            let loss = self.losses[index]
+            if !self.seen.contains(loss.number), try loss.rows.isVisible(to: tables, on: connection) {
+                self.seen.insert(loss.number)
+            }
+            try self.losses[index].rows.followCopies(in: tables, on: connection)
+            if isDefinition {
+                self.losses[index].event = .definition
+            } else if statement.traits.contains(.writes), loss.rows.mayBeRefilled(through: tables) {
+                self.losses[index].event = .write
+            }
+        }
+    }
+
+    /// Returns a loss that a commit would keep, or `nil` if there is none.
+    mutating func firstLoss(on connection: Connection) throws(EngineError) -> RowsAtRisk? {
+        try self.settle(isFinal: true, on: connection)
+        return self.losses.first?.rows
+    }
+
+    private mutating func settle(isFinal: Bool, on connection: Connection) throws(EngineError) {
+        let changes = connection.counts.total
         var remaining: [Loss] = []
         for var loss in self.losses {
-            let isNamed: Bool = !named.isDisjoint(with: loss.rows.names)
-            if isNamed || loss.wasNamed, changes >= loss.enoughChanges {
-                switch try loss.rows.state(on: connection) {
-                case .complete: continue
-                case .gone: loss.enoughChanges = .max
-                case .lacks(let count, _): loss.enoughChanges = changes + count
-                }
-                loss.wasNamed = false
+            let event = loss.event.take()
+            if event == .drop, try !loss.rows.measure(on: connection) { continue }
+            if event == .drop || event == .definition { try loss.rows.followSchema(on: connection) }
+            // The DROP has made no difference if the transaction gives up what it has damaged, and has never seen that.
+            if loss.rows.isGone, !self.seen.contains(loss.number) { continue }
+            // A rename can give the name of a dropped table to one that has its rows.
+            if isFinal || event == .write && changes >= loss.enoughChanges || event == .definition && loss.rows.isGone {
+                guard case .lacks(let count) = try loss.rows.verdict(on: connection) else { continue }
+                // If the number of missing rows tells nothing, limit the work in another way.
+                loss.verdictCount += 1
+                loss.enoughChanges = changes + max(count, loss.verdictCount > 64 ? loss.rows.count / 8 : 0)
             }
-            if isNamed { loss.wasNamed = true }
-            if isNamed, isDefinition { loss.enoughChanges = 0 }
-            if isNamed, storesRows { loss.rows.follow(copyWith: query) }
             remaining.append(loss)
         }
         self.losses = remaining
-    }
-
-    /// Follows a change of the schema that has succeeded.
-    mutating func follow(definition statement: Statement) {
-        let words: [String] = Self.words(of: statement.sql)
-        guard words.first == "alter", words.suffix(3).starts(with: ["rename", "to"]) else { return }
-        for index in self.losses.indices {
-            self.losses[index].rows.follow(rename: words[words.count - 4], to: words[words.count - 1])
-        }
-    }
-
-    /// Returns the keywords, names, and asterisks of a statement, in lowercase and without quotes.
-    private static func words(of sql: String) -> [String] {
-        SQLText.withBytes(of: sql) { sql in
-            SQLTokens(sql).compactMap { token in
-                // SQLite also accepts a string as the name of a table.
-                if token.kind == .quotedName || token.kind == .string {
-                    return RowsAtRisk.folded(token.unquoted(in: sql))
-                }
-                return token.kind == .word || token.isSymbol("*", in: sql) ? RowsAtRisk.folded(sql[token.range]) : nil
-            }
-        }
-    }
-
-    // MARK: The commit
-
-    /// Returns the names of a dropped table and of one that lacks rows because of it, or `nil` if there is none.
-    func firstLoss(on connection: Connection) throws(EngineError) -> (dropped: String, table: String)? {
-        for rows in self.losses.map(\.rows) {
-            switch try rows.state(on: connection) {
-            case .lacks(_, let table): return (rows.dropped, table)
-            case .gone where rows.wasCopied: return (rows.dropped, rows.names[0])
-            case .gone, .complete: break
-            }
-        }
-        return nil
     }
 }

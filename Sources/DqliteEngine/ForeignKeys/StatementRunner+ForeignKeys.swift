@@ -17,14 +17,14 @@ extension StatementRunner {
             if traits.contains(.mayCommit), let step = statement.transactionStep, writer.keys.drops.isCommit(step) {
                 try self.checkDrops(on: connection)
             }
-            if traits.contains(.writes) {
-                try self.perform(on: connection) { () throws(EngineError) in
-                    let definitions: [String] = try connection.definitions(usedBy: statement)
-                    try writer.keys.drops.willWrite(statement, through: definitions, on: connection)
+            if traits.isDisjoint(with: [.isTransactionControl, .isPragma, .isExplain]) {
+                var drops = writer.keys.drops
+                try self.perform(on: connection) { () throws(EngineError) in try drops.willRun(statement, with: writer)
                 }
+                writer.keys.drops = drops
             }
         }
-        if traits.contains(.dropsTable), writer.enforcesKeys { try self.countRows(before: statement, with: writer) }
+        if traits.contains(.dropsTable), writer.enforcesKeys { try self.noteRows(before: statement, with: writer) }
         if traits.contains(.turnsKeysOff), writer.enforcesKeys, connection.hasDeferredViolation {
             // Without the keys, SQLite would not notice that a later statement corrects the row.
             throw EngineError(
@@ -46,9 +46,6 @@ extension StatementRunner {
         if traits.contains(.isTransactionControl), let step = statement.transactionStep {
             writer.keys.drops.follow(step)
         }
-        if traits.contains(.isDefinition), writer.keys.drops.hasLosses {
-            writer.keys.drops.follow(definition: statement)
-        }
         guard self.running.run.hasOwnTransaction else { return }
         try self.checkDrops(on: connection)
         try self.perform(on: connection) { () throws(EngineError) in try connection.execute("COMMIT") }
@@ -56,18 +53,22 @@ extension StatementRunner {
 
     /// Throws if a commit would keep the loss of rows through DROP TABLE. The transaction stays open.
     func checkDrops(on connection: Connection) throws(EngineError) {
-        guard let drops = self.overlay?.keys.drops, drops.hasLosses else { return }
-        var loss: (dropped: String, table: String)?
-        try self.perform(on: connection) { () throws(EngineError) in loss = try drops.firstLoss(on: connection) }
-        guard let (dropped, table) = loss else { return }
+        guard let writer = self.overlay, writer.keys.drops.hasLosses else { return }
+        var loss: RowsAtRisk?
+        try self.perform(on: connection) { () throws(EngineError) in
+            loss = try writer.keys.drops.firstLoss(on: connection)
+        }
+        guard let loss else { return }
+        let dropped = loss.dropped.quoted()
         throw EngineError(
             code: Self.violation,
-            message: "FOREIGN KEY constraint failed: DROP TABLE \(dropped.quoted()) would delete or change rows of "
-                + "\(table.quoted()); to keep them, run PRAGMA foreign_keys = OFF before the DROP; to give them up, "
-                + "run DELETE FROM \(dropped.quoted()) before it")
+            message: "FOREIGN KEY constraint failed: DROP TABLE \(dropped) would delete or change rows of "
+                + "\(loss.table.name.quoted())\(loss.isGone ? " before a later statement uses them" : ""); to keep "
+                + "them, run PRAGMA foreign_keys = OFF before the DROP; to give them up, run DELETE FROM \(dropped) "
+                + "before it\(loss.isGone ? "" : ", or drop both tables in one transaction")")
     }
 
-    private func countRows(before statement: Statement, with writer: Writer) throws(EngineError) {
+    private func noteRows(before statement: Statement, with writer: Writer) throws(EngineError) {
         let connection: Connection = writer.connection
         try self.perform(on: connection) { () throws(EngineError) in
             try connection.compileAgain(statement)
@@ -87,27 +88,12 @@ extension StatementRunner {
 extension Connection {
     /// Renews the authorizer's findings. The schema can have changed since the statement was compiled, for example
     /// while it awaited the lock.
-    fileprivate func compileAgain(_ statement: Statement) throws(EngineError) {
+    func compileAgain(_ statement: Statement) throws(EngineError) {
         self.refreshSchema()
         let compiled = SQLText.withBytes(of: statement.sql) { sql in
             Result { () throws(ResultCode) in try Statement.compile(sql, from: 0, on: self, keep: false) }
         }
         if case .failure(let code) = compiled { throw self.error(code) }
-    }
-
-    /// Returns the SQL of the views and triggers that SQLite compiles into a statement, at any depth.
-    fileprivate func definitions(usedBy statement: Statement) throws(EngineError) -> [String] {
-        // A PRAGMA uses none, and can take effect when it is compiled.
-        if statement.traits.contains(.isPragma) { return [] }
-        self.authorizer.usedDefinitions = []
-        defer { self.authorizer.usedDefinitions = nil }
-        try self.compileAgain(statement)
-        guard let names = self.authorizer.usedDefinitions.take(), !names.isEmpty else { return [] }
-        let list: String = names.map { String(decoding: $0, as: UTF8.self).quoted(with: "'") }.joined(separator: ", ")
-        let selects: [String] = ["sqlite_master", "sqlite_temp_master"].map { table in
-            "SELECT sql FROM \(table) WHERE type IN ('view', 'trigger') AND name COLLATE NOCASE IN (\(list))"
-        }
-        return try self.texts(of: selects.joined(separator: " UNION ALL ")).map { $0[0] }
     }
 }
 

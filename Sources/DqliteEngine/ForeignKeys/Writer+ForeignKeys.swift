@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import DqliteSQL
 
 /// Lets a transaction turn foreign keys off until it ends (rule 92). SQLite ignores the PRAGMA in a transaction, but
 /// not the call of `sqlite3_db_config` that changes the same setting.
@@ -31,6 +32,24 @@ extension Writer {
         guard self.sessionHasKeys else { return }
         self.keys.areSuspended = areSuspended
         self.enforcesKeys = !areSuspended
+    }
+
+    /// Returns the tables that a statement opens for other reasons than foreign keys. To check those, even an INSERT
+    /// into a parent searches its children.
+    func tables(of statement: Statement) throws(EngineError) -> Bytecode.Tables {
+        // EXPLAIN compiles without limits.
+        try self.connection.compileAgain(statement)
+        let enforcesKeys = self.enforcesKeys
+        let counts = self.connection.counts
+        self.enforcesKeys = false
+        defer {
+            self.enforcesKeys = enforcesKeys
+            self.connection.counts = counts
+        }
+        let sql = SQLText.withBytes(of: statement.sql) { sql in
+            String(decoding: sql[SQLText.firstToken(in: sql)...], as: UTF8.self)
+        }
+        return try Bytecode.tables(of: sql, in: self.connection)
     }
 
     func restore(_ keys: TransactionKeys) {

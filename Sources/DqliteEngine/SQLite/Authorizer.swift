@@ -79,8 +79,6 @@ final class Authorizer {
     var findings = Findings()
     var changedTables = ChangedTables()
     var usedNames = UsedNames()
-    /// Collects the names of the views and triggers in which SQLite reports an action, unless it is `nil`.
-    var usedDefinitions: Set<[UInt8]>?
     /// Whether a statement has ever been allowed to use TEMP objects, or to change a setting other than `query_only`. A
     /// PRAGMA can take effect even if its compilation fails afterwards. Reading `data_version` counts too.
     var hasAllowedState = false
@@ -139,7 +137,6 @@ final class Authorizer {
                 guard let context else { return SQLITE_DENY }
                 let authorizer = Unmanaged<Authorizer>.fromOpaque(context).takeUnretainedValue()
                 authorizer.noteCounts(action, second, isInside: trigger != nil)
-                if let trigger { authorizer.usedDefinitions?.insert(Array(String(cString: trigger).utf8)) }
                 if authorizer.isCompiling { authorizer.usedNames.note(action, first, second) }
                 if authorizer.allows(action, first, second, database) { return SQLITE_OK }
                 defer { authorizer.skipsAction = false }

@@ -5,8 +5,9 @@ import TestSupport
 
 /// Generates migrations, and learns from two connections of plain SQLite what the engine has to do with them.
 ///
-/// Both connections run each statement, but only on `actual` does DROP TABLE run the actions of keys. A commit has to
-/// fail exactly if their rows differ.
+/// Both connections run each statement. On `actual`, DROP TABLE runs the actions of keys. On `intact`, it does so only
+/// if the migration has saved all tables first. A commit has to fail if their rows differ. Otherwise, it has to
+/// succeed, unless ``mayBeRefused`` is set.
 struct RandomMigration {
     enum Scope: CaseIterable { case none, transaction, savepoint, batch }
 
@@ -25,8 +26,13 @@ struct RandomMigration {
     let actual: PlainConnection
     private let intact: PlainConnection
     private var savepoints: [String] = []
-    /// Whether the transaction has copied rows while some were lost. The engine does not follow where they go.
-    private var hasCopiedLoss = false
+    /// Whether the transaction has used tables while rows were lost, or has relied on an incomplete copy. Its rows can
+    /// then be right by chance.
+    private(set) var mayBeRefused = false
+    /// Whether a rebuild is running that has saved all tables.
+    private var hasSavedAll = false
+    /// The statement that commits the migration, if only ``end(isRefused:)`` can tell whether it runs.
+    private var openCommit: String?
     private var names = 0
 
     init(seed: UInt64) throws {
@@ -62,7 +68,7 @@ struct RandomMigration {
         self.statements = []
         self.outcome = .succeeds
         self.savepoints = scope == .savepoint ? ["a"] : []
-        self.hasCopiedLoss = false
+        self.mayBeRefused = false
         if scope != .none { self.run(scope == .savepoint ? "SAVEPOINT a" : "BEGIN") }
         for _ in 0...self.random.below(4) {
             try self.step(
@@ -72,6 +78,13 @@ struct RandomMigration {
             self.run(
                 scope == .savepoint && self.savepoints.lastIndex(of: "a") == 0 ? "RELEASE a" : "COMMIT", commits: true)
         }
+    }
+
+    /// Call this when the engine has run the migration.
+    mutating func end(isRefused: Bool) throws {
+        if let sql = self.openCommit.take() {
+            if isRefused { self.outcome = .losesRows } else { self.execute(sql) }
+        }
         for connection in [self.actual, self.intact] where connection.isInTransaction {
             try connection.rows("ROLLBACK")
         }
@@ -80,8 +93,8 @@ struct RandomMigration {
 
     // MARK: Steps
 
-    private func texts(_ sql: String) throws -> [String] {
-        try self.actual.rows(sql).compactMap { if case .text(let text) = $0[0] { text } else { nil } }
+    private func texts(_ sql: String, on connection: PlainConnection? = nil) throws -> [String] {
+        try (connection ?? self.actual).rows(sql).compactMap { if case .text(let text) = $0[0] { text } else { nil } }
     }
 
     private var hasLoss: Bool {
@@ -94,20 +107,33 @@ struct RandomMigration {
         // Without keys, `intact` would not notice that a later step corrects a violation.
         guard self.outcome == .succeeds, !tables.isEmpty, !self.intact.hasDeferredViolation else { return }
         let table = self.random.pick(tables)
-        switch self.random.below(14) {
+        switch self.random.below(19) {
         case 0..<7:
+            if self.hasLoss { self.mayBeRefused = true }
             let definition = try self.texts("SELECT substr(sql, instr(sql, '(')) \(list) AND name = '\(table)'")[0]
             let saved = self.random.once(in: 2) ? tables.filter { _ in self.random.chance(90) } : []
-            for name in saved { self.run("CREATE TABLE \(self.schema).saved_\(name) AS SELECT * FROM \(name)") }
+            let filter = self.random.once(in: 4) ? self.random.pick(["WHERE id > 1", "LIMIT 2", "WHERE p"]) : ""
+            for name in saved {
+                self.run("CREATE TABLE \(self.schema).saved_\(name) AS SELECT * FROM \(name) \(filter)")
+            }
+            let seeds = saved == tables && filter.isEmpty && !self.hasLoss && self.random.once(in: 3)
+            if seeds || !filter.isEmpty { self.mayBeRefused = true }
+            self.hasSavedAll = seeds
             self.rebuild(table, definition)
+            if seeds { self.seed(self.random.pick(tables)) }
             for name in saved {
                 self.run("INSERT OR IGNORE INTO \(name) SELECT * FROM saved_\(name)")
-                self.run("UPDATE \(name) SET (p, q) = (SELECT p, q FROM saved_\(name) AS s WHERE s.id = \(name).id)")
+                self.run("UPDATE \(name) SET (p, q) = (s.p, s.q) FROM saved_\(name) AS s WHERE s.id = \(name).id")
                 self.run("DROP TABLE saved_\(name)")
             }
+            self.hasSavedAll = false
+            if self.random.once(in: 3) { for name in tables { self.seed(name) } }
         case 7, 8:
-            // This can hide a loss, but the engine could not know that.
-            if !self.hasCopiedLoss { self.run("DROP TABLE \(table)") }
+            self.run("DROP TABLE \(table)")
+        case 14, 15:
+            self.seed(table)
+        case 16...:
+            try self.moveThroughClient(table)
         case 9:
             if !self.hasLoss { self.run("DELETE FROM \(table) WHERE id > \(self.random.below(3))") }
         case 10:
@@ -128,6 +154,32 @@ struct RandomMigration {
             self.savepoints.removeSubrange((isKept ? position : position + 1)...)
             self.run("\(isKept ? "RELEASE" : "ROLLBACK TO") \(name)")
         }
+    }
+
+    /// Inserts rows that refer to others, or fills the keys that are NULL.
+    private mutating func seed(_ table: String) {
+        if self.hasLoss { self.mayBeRefused = true }
+        self.names += 1
+        let rows = (1...3).map { "(\(10 * self.names + $0), 1, 1)" }.joined(separator: ", ")
+        let backfill = "UPDATE \(table) SET p = ifnull(p, 2), q = ifnull(q, 2)"
+        self.run(self.random.once(in: 2) ? "INSERT INTO \(table) VALUES \(rows)" : backfill)
+    }
+
+    /// Reads a table, and stores its rows in a new one that replaces it. Each connection stores what it has returned.
+    private mutating func moveThroughClient(_ table: String) throws {
+        if self.hasLoss { self.mayBeRefused = true }
+        self.names += 1
+        let other = "m\(self.names)"
+        let query = "SELECT format('(%d, %s, %s)', id, quote(p), quote(q)) FROM \(table)"
+        func insert(from connection: PlainConnection) throws -> String {
+            let rows = try ["(0, 1, 1)"] + self.texts(query, on: connection)
+            return "INSERT OR IGNORE INTO \(other) VALUES \(rows.joined(separator: ", "))"
+        }
+        let (actual, intact) = (try insert(from: self.actual), try insert(from: self.intact))
+        self.run(query)
+        self.run("CREATE TABLE \(self.schema).\(other) (id INTEGER PRIMARY KEY, p, q)")
+        self.run(actual, onIntact: intact)
+        self.run("DROP TABLE \(table)")
     }
 
     private mutating func rebuild(_ table: String, _ definition: String) {
@@ -153,18 +205,23 @@ struct RandomMigration {
     // MARK: Statements
 
     /// Runs a statement unless an earlier one has failed, and sometimes a PRAGMA before it.
-    private mutating func run(_ sql: String, commits: Bool = false) {
+    private mutating func run(_ sql: String, onIntact other: String? = nil, commits: Bool = false) {
         let mayHavePragma = self.names > 0 && !sql.hasPrefix("BEGIN")
         if self.outcome == .succeeds, mayHavePragma, self.random.once(in: 12) { self.setKeys(self.random.chance(55)) }
         guard self.outcome == .succeeds else { return }
         self.statements.append(sql)
-        if sql.contains("SELECT"), !self.hasCopiedLoss { self.hasCopiedLoss = self.hasLoss }
         if commits, self.hasLoss {
             self.outcome = .losesRows
-            return
+        } else if commits, self.mayBeRefused {
+            self.openCommit = sql
+        } else {
+            self.execute(sql, onIntact: other)
         }
+    }
+
+    private mutating func execute(_ sql: String, onIntact other: String? = nil) {
         let isAlone = sql.hasPrefix("DROP") && !self.actual.isInTransaction
-        self.intact.hasKeys = self.actual.hasKeys && sql.hasPrefix("DELETE")
+        self.intact.hasKeys = self.actual.hasKeys && (sql.hasPrefix("DELETE") || self.hasSavedAll && !isAlone)
         do {
             for sql in isAlone ? ["BEGIN", sql, "COMMIT"] : [sql] {
                 if isAlone, sql == "COMMIT", self.hasLoss {
@@ -172,7 +229,7 @@ struct RandomMigration {
                     return
                 }
                 try self.actual.rows(sql)
-                try self.intact.rows(sql)
+                try self.intact.rows(other ?? sql)
             }
         } catch {
             self.outcome = .fails(code: (error as? EngineError)?.code ?? 0)

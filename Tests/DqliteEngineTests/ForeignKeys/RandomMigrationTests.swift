@@ -11,7 +11,7 @@ import Testing
     static let first = ProcessInfo.processInfo.environment["SEED"].flatMap(UInt64.init) ?? 1
     static let trials = ProcessInfo.processInfo.environment["TRIALS"].flatMap(UInt64.init) ?? sized(30, full: 1000)
 
-    @Test func commitFailsExactlyIfDropTableHasCostRows() async throws {
+    @Test func commitFailsIfDropTableHasCostRows() async throws {
         var outcomes: [RandomMigration.Outcome] = []
         for seed in Self.first..<Self.first + Self.trials {
             let trial = try await onOwnThread { Result { try Self.trial(seed: seed) } }.get()
@@ -34,9 +34,10 @@ import Testing
             let scope = migration.random.pick(RandomMigration.Scope.allCases)
             try migration.migrate(in: scope)
             log += ["-- \(scope)"] + migration.statements
-            outcomes.append(migration.outcome)
             let outcome = Self.run(migration.statements, in: scope, way: migration.random.below(4), session)
             _ = try? session.exec("ROLLBACK")
+            try migration.end(isRefused: outcome == .losesRows)
+            outcomes.append(migration.outcome)
             let isSame =
                 try session.content(of: migration.schema) == migration.actual.content(of: migration.schema)
                 && session.query("PRAGMA foreign_keys").rows == [[.integer(migration.sessionHasKeys ? 1 : 0)]]
