@@ -18,7 +18,7 @@ import Testing
             "SQL of a request": Self.size(engine.maximumSQLSize),
             "A value, or a row": Self.size(engine.maximumValueSize),
             "Parameters": "\(Connection.maximumParameters)",
-            "Foreign keys that have lost rows through [DROP TABLE](sql.md#foreign-keys)": "\(DropLedger.maximumCount)",
+            "Tables that have lost rows through [DROP TABLE](sql.md#foreign-keys)": "\(DropLedger.maximumCount)",
             "SELECTs in a statement": "\(NestingLimit.maximumSelects)",
             "Levels of an expression": "\(NestingLimit.maximumExpressionDepth)",
             "Rows of a batch, or of `RETURNING`": Self.size(engine.maximumHeldResult),
