@@ -52,6 +52,18 @@ package enum SQLText {
         self.withBytes(of: sql) { sql in SQLTokens(sql).contains { $0.isWord(keyword, in: sql) } }
     }
 
+    /// Returns `true` if the text has a token, and each of its parentheses has its match.
+    package static func canBeEnclosed(_ sql: String) -> Bool {
+        self.withBytes(of: sql) { sql in
+            var depth = 0
+            for token in SQLTokens(sql) where depth >= 0 {
+                if token.isSymbol("(", in: sql) { depth += 1 }
+                if token.isSymbol(")", in: sql) { depth -= 1 }
+            }
+            return depth == 0 && !self.isBlank(sql)
+        }
+    }
+
     package static func hasSeveralStatements(_ sql: String) -> Bool {
         self.withBytes(of: sql, self.hasSeveralStatements)
     }

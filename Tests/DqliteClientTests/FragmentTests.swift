@@ -9,9 +9,22 @@ import Testing
         let filters: [DqliteQuery] = ["a = \(2)", "b = \("x' OR 1")"]
         var query: DqliteQuery = "SELECT \(1) FROM t WHERE \(filters.joined(separator: " AND "))"
         query.append("LIMIT \(3)")
-        #expect(query.sql == "SELECT ? FROM t WHERE a = ? AND b = ? LIMIT ?")
+        #expect(query.sql == "SELECT ? FROM t WHERE ((a = ?) AND (b = ?)) LIMIT ?")
         #expect(query.bindings == DqliteBindings([1, 2, "x' OR 1", 3]))
         #expect([DqliteQuery]().joined(separator: ", ") == "")
+    }
+
+    @Test func onlyConditionsAreEnclosed() {
+        let two: [DqliteQuery] = ["a", "b"]
+        #expect(two.joined(separator: ", ") == "a, b" && two.joined(separator: " UNION ") == "a UNION b")
+        #expect(two.joined(separator: ") AND (") == "a) AND (b" && two.joined(separator: " OR x = ") == "a OR x = b")
+        #expect(two.joined(separator: "OR") == "((a)OR(b))" && two.prefix(1).joined(separator: "OR") == "(a)")
+        #expect(two.joined(separator: " or not ") == "(a) or not (b)")
+        #expect([DqliteQuery]().joined(separator: " OR ") == "" && [DqliteQuery]([""]).joined(separator: " OR ") == "")
+        let parts: [[DqliteQuery]] = [["a", ""], ["-- none", "a"], ["x AND (a", "b)"], ["a) OR (b"]]
+        for fragments in parts {
+            #expect(fragments.joined(separator: " OR ").bindings.problem?.contains("whole condition") == true)
+        }
     }
 
     @Test(arguments: [true, false])

@@ -32,18 +32,44 @@ extension DqliteQuery {
 extension Sequence<DqliteQuery> {
     /// Returns the fragments with a separator between them, such as `" AND "` or `", "`.
     ///
-    /// This adds no parentheses. The result is empty if there are no fragments.
+    /// If the separator is AND or OR, each fragment gets parentheses, and so does the result. They then keep their
+    /// meanings beside any other operator. The statement fails if one of several fragments is empty, or if one has an
+    /// unmatched parenthesis. With AND NOT or OR NOT, only the fragments get parentheses, so that you can put NOT
+    /// before the first one.
+    ///
+    /// The result is empty if there are no fragments, so `WHERE` before it is an error, and never selects all rows.
     public func joined(separator: DqliteQuery) -> DqliteQuery {
+        let (fragments, words): ([DqliteQuery], [String]) = (Array(self), SQLText.words(of: separator.sql))
+        let isEmpty: Bool =
+            fragments.count <= 1 && fragments.allSatisfy { SQLText.withBytes(of: $0.sql) { SQLText.isBlank($0) } }
+        let joinsConditions: Bool =
+            !isEmpty && (words.first == "and" || words.first == "or") && words.dropFirst().allSatisfy { $0 == "not" }
+        let enclosesResult: Bool = joinsConditions && words.count == 1 && fragments.count > 1
         var result = DqliteQuery.StringInterpolation(literalCapacity: 0, interpolationCount: 0)
-        for (index, fragment) in self.enumerated() {
+        if enclosesResult { result.appendLiteral("(") }
+        for (index, fragment) in fragments.enumerated() {
             if index > 0 { result.appendInterpolation(separator) }
-            result.appendInterpolation(fragment)
+            if joinsConditions { result.appendCondition(fragment) } else { result.appendInterpolation(fragment) }
         }
+        if enclosesResult { result.appendLiteral(")") }
         return DqliteQuery(stringInterpolation: result)
     }
 }
 
 extension DqliteQuery.StringInterpolation {
+    /// Appends a fragment in parentheses.
+    fileprivate mutating func appendCondition(_ fragment: DqliteQuery) {
+        // Leaving out an empty fragment could select more rows, because it may stand for an empty list of choices.
+        if !SQLText.canBeEnclosed(fragment.sql) {
+            self.bindings.note(
+                "a fragment that is joined with AND or OR is empty, or has an unmatched parenthesis; "
+                    + "join only whole conditions")
+        }
+        self.appendLiteral("(")
+        self.appendInterpolation(fragment)
+        self.appendLiteral(")")
+    }
+
     /// Appends the SQL and the parameters of a fragment.
     ///
     /// The statement fails unless the fragment has a plain `?` for each of its values, and closes its quotes and block
