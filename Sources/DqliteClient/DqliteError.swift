@@ -46,7 +46,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         public static var protocolViolation: Code { Code(base: .protocolViolation) }
         /// A row could not be decoded. The underlying error is a ``DqliteDecodingError``.
         public static var decoding: Code { Code(base: .decoding) }
-        /// The statement cannot be sent, for example because SQLite or the encoding cannot represent a value.
+        /// The statement cannot be sent, for example because SQLite or the encoding cannot represent a value, or
+        /// because a `String` stands for SQL.
         public static var invalidQuery: Code { Code(base: .invalidQuery) }
         /// The configuration is invalid.
         public static var invalidConfiguration: Code { Code(base: .invalidConfiguration) }

@@ -254,7 +254,7 @@ public final class DqliteClient: DqliteQueryable {
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ consistency: DqliteCallOptions.ReadConsistency?
     ) -> DqliteRowSequence? {
         guard self.dialer.hasLocalNode, query.bindings.problem == nil, self.problem == nil, !Task.isCancelled,
-            OpenTransaction.current.isEmpty
+            OpenTransaction.current.isEmpty, query.selectHasNoTextAsSQL
         else { return nil }
         let rows =
             if let consistency, let freshness = self.dialer.floor.freshness(for: consistency, isLocal: true) {

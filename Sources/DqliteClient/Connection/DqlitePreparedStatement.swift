@@ -1,4 +1,5 @@
 import DqliteProtocol
+import DqliteSQL
 import Synchronization
 
 /// A prepared statement, which can run repeatedly with different parameters.
@@ -17,6 +18,7 @@ public final class DqlitePreparedStatement: Sendable {
     private let transaction: DqliteTransaction?
     /// The number of the statement in its session. The node reuses the numbers of closed statements.
     let statementID: UInt32
+    private let loneParameters: LoneParameters
     private let isClosed = Atomic(false)
 
     init(
@@ -27,6 +29,7 @@ public final class DqlitePreparedStatement: Sendable {
         self.sql = sql
         self.parameterCount = Int(clamping: response.parameterCount)
         self.statementID = response.statementID
+        self.loneParameters = LoneParameters(in: sql)
     }
 
     /// Runs the statement and streams its rows.
@@ -164,6 +167,7 @@ public final class DqlitePreparedStatement: Sendable {
                 .invalidQuery,
                 reason: "the statement has \(self.parameterCount) parameters, but \(bindings.count) values were given")
         }
+        if let error = self.loneParameters.error(for: bindings) { throw error }
         return try bindings.protocolValues()
     }
 }

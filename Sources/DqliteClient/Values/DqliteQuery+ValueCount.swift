@@ -1,9 +1,12 @@
 import DqliteSQL
 
 extension DqliteQuery {
-    /// Throws if a placeholder lacks a value, or if the node would ignore one, before any statement runs (rule 81).
+    /// Throws if a placeholder lacks a value, if the node would ignore one, or if text stands for SQL, before any
+    /// statement runs (rule 81). One pass over the SQL finds all of this.
     func checkValueCount() throws(DqliteError) {
-        let (needed, given): (Int, Int) = (SQLText.valueCount(of: self.sql), self.bindings.count)
+        let lone: LoneParameters? = self.mayHaveTextAsSQL ? LoneParameters(in: self.sql) : nil
+        let (needed, given): (Int, Int) = (lone?.valueCount ?? SQLText.valueCount(of: self.sql), self.bindings.count)
+        if needed == given, let error = lone?.error(for: self.bindings) { throw error }
         // If a value could not be encoded, the count is wrong too, but that problem has a more exact error.
         guard needed != given, self.bindings.problem == nil else { return }
         if !SQLText.hasSeveralStatements(self.sql) {

@@ -13,6 +13,8 @@ import DqliteSQL
 /// let filter: DqliteQuery = "year > \(year)"
 /// let query: DqliteQuery = "SELECT title FROM book WHERE \(filter) LIMIT \(count)"
 /// ```
+/// A `String` is never a fragment. If it is a whole condition, or a whole term of ORDER BY, GROUP BY, or PARTITION BY,
+/// the statement fails with ``DqliteError/Code-swift.struct/invalidQuery``.
 public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation {
     /// The SQL, with a `?` for each parameter.
     public var sql: String
@@ -23,8 +25,8 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     /// ``DqliteClient`` runs such a statement again if its response is lost, so a wrong `true` can repeat a write.
     /// Leave this `nil` for statements that begin or end a transaction.
     public var isReadOnly: Bool?
-    /// Whether no client adapts the comparisons of this query. Generated functions set this, because their build has
-    /// done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
+    /// Whether no client adapts the comparisons of this query, or checks the places of its text. Generated functions
+    /// set this, because their build has done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
     public var sendsSQLUnchanged = false
     /// The rows of an INSERT that may need several statements.
     var unboundRows: RowParts.Source?
