@@ -61,8 +61,8 @@ private struct Single<Value: Decodable & Sendable>: Decodable, DqliteRecord { va
 @Suite(.exclusive) struct KeyedRecordTests {
     @Test(arguments: bothEncodings)
     func eachRowAndTaskMayAskForOtherKeys(_ encoding: WireEncoding) async throws {
-        let names = ["a_b", "ab", "keys", "AB", "c", "c", "É_x"]
-        let columns = ["a_b": 0, "ab": 1, "AB": 3, "aB": 0, "A_B": 0, "c": 4, "C": 4, "éX": 6]
+        let names = ["a_b", "ab", "keys", "D", "c", "e", "É_x"]
+        let columns = ["a_b": 0, "ab": 1, "d_": 3, "aB": 1, "A_B": 0, "c": 4, "C": 4, "éX": 6]
         var random = SeededRandom(seed: 1)
         var (values, expected): ([Value], [[Int?]]) = ([], [])
         for number in 0..<200 {
@@ -90,10 +90,42 @@ private struct Single<Value: Decodable & Sendable>: Decodable, DqliteRecord { va
     @Test func recordSeesOnlyItsOwnColumns() throws {
         let row = try rows(RowsResponse(columns: ["id", "id"], values: [.integer(1), .integer(2)]), in: .protobuf)[0]
         for _ in 0..<2 {
-            #expect(try row.decode(Identified.self).id == 1)
+            #expect(throws: DqliteDecodingError.self) { try row.decode(Identified.self) }
             #expect(try row.decode(Shifted.self).second.id == 2)
             #expect(#expect(throws: DqliteDecodingError.self) { try row.decode(Nested.self) }?.code == .invalidRecord)
         }
+    }
+
+    @Test(arguments: [["id", "id"], ["ID", "id"], ["id", "Id"], ["_id", "i_d"]])
+    func keyMustNotMatchTwoColumns(names: [String]) throws {
+        let row = try rows(RowsResponse(columns: names, values: [.integer(70), .integer(1)]), in: .protobuf)[0]
+        let error = #expect(throws: DqliteDecodingError.self) { try row.decode(Identified.self) }
+        #expect(error?.code == .invalidRecord)
+        #expect(
+            error?.problem
+                == "the row is not a valid Identified: it has another column \"id\"; remove or rename one of them")
+    }
+
+    @Test func otherColumnsMayRepeat() throws {
+        let response = RowsResponse(columns: ["n", "_id", "id", "n"], values: (1...4).map { .integer($0) })
+        #expect(try rows(response, in: .protobuf)[0].decode(Identified.self).id == 3)
+    }
+
+    @Test func errorOfAnEnumerationListsItsCases() throws {
+        enum Own: String, CaseIterable, DqliteDecodable {
+            case red
+            case darkGreen = "dark green"
+        }
+        enum Plain: Int, CaseIterable, Decodable {
+            case low = 1
+            case high = 9
+        }
+        let text = try rows(RowsResponse(columns: ["value"], values: [.text("secret")]), in: .protobuf)[0]
+        let first = #expect(throws: DqliteDecodingError.self) { try text.decode(Own.self) }
+        #expect(first?.problem.hasSuffix(#"cannot represent: its cases are "red", "dark green""#) == true)
+        let number = try rows(RowsResponse(columns: ["value"], values: [.integer(5)]), in: .protobuf)[0]
+        let second = #expect(throws: DqliteDecodingError.self) { try number.decode(Single<Plain>.self) }
+        #expect(second?.problem.hasSuffix("cannot represent: its cases are 1, 9") == true)
     }
 
     /// Frequent types bypass their `decode(from:)`, which must not show in a value or an error.

@@ -3,6 +3,7 @@ extension DqliteRecord where Self: Decodable {
     ///
     /// A property matches a column whose name differs only in case and underscores, such as `createdAt` and
     /// `created_at`. Every property needs a column, even if the property is optional. Further columns are ignored.
+    /// If two columns match, as after `SELECT *` from a join, the row is invalid.
     ///
     /// Arrays, dictionaries, and nested structures are decoded from JSON, like ``DqliteJSON``.
     public init(from row: inout DqliteRowDecoder) throws(DqliteDecodingError) {
@@ -10,7 +11,8 @@ extension DqliteRecord where Self: Decodable {
         defer { decoder.shareMatches() }
         do {
             self = try Self(from: decoder)
-        } catch let error as DqliteDecodingError {
+        } catch var error as DqliteDecodingError {
+            if error.code == .invalidRecord, error.targetType.isEmpty { error.targetType = "\(Self.self)" }
             throw error
         } catch {
             throw row.rejection(of: Self.self)

@@ -31,8 +31,12 @@ extension DqliteRowDecoder {
             indexes.append(index)
         }
         if let name = own.first(where: { rest[folded($0)] != [] }) {
-            throw self.rejection(of: record, "it has another column \"\(name)\"; remove or rename one of them")
+            throw self.rejection(of: record, Self.ambiguity(of: name))
         }
         return indexes.elementsEqual(own.indices) ? nil : indexes
+    }
+
+    static func ambiguity(of name: String) -> String {
+        "it has another column \"\(name)\"; remove or rename one of them"
     }
 }

@@ -39,12 +39,18 @@ final class KeyedRow {
 
     var names: ArraySlice<String> { self.memory.columns.names[self.firstColumn...] }
 
+    private static func isSameName(_ left: String, _ right: String) -> Bool {
+        left.utf8.count == right.utf8.count
+            && zip(left.utf8, right.utf8).allSatisfy { $0 == $1 || $0 ^ $1 == 0x20 && ($0 | 0x20) &- 0x61 < 26 }
+    }
+
     private static func normalized(_ name: String) -> String {
         guard name.utf8.allSatisfy({ $0 < 0x80 }) else { return name.lowercased().filter { $0 != "_" } }
         return String(decoding: name.lowercased().utf8.filter { $0 != UInt8(ascii: "_") }, as: UTF8.self)
     }
 
-    /// Returns the first column whose name is the key, or else the first one that differs only in case and underscores.
+    /// Returns the column whose name is the key in SQL, which ignores ASCII case, or else the one that differs only in
+    /// case and underscores. Throws if there are two, because the row does not say which of them the type means.
     func column(for key: String) throws(DqliteDecodingError) -> Int {
         if self.hasMatch(for: key, at: self.position &+ 1) {
             self.position &+= 1
@@ -63,13 +69,22 @@ final class KeyedRow {
     @inline(never)
     private func findMatch(for key: String) throws(DqliteDecodingError) -> Int {
         if let known = self.matches.indices.first(where: { self.hasMatch(for: key, at: $0) }) { return known }
-        guard
-            let column = self.names.firstIndex(of: key)
-                ?? self.normalizedNames.firstIndex(of: Self.normalized(key)).map({ self.firstColumn + $0 })
-        else {
+        var columns: [Int] = self.names.indices.filter { Self.isSameName(self.names[$0], key) }
+        if columns.isEmpty {
+            let normalized: String = Self.normalized(key)
+            columns = self.names.indices.filter { self.normalizedNames[$0 - self.firstColumn] == normalized }
+        }
+        guard let column = columns.first else {
             throw DqliteDecodingError(
                 .noSuchColumn, columnName: key, columnIndex: -1, targetType: "", valueType: nil, file: self.file,
                 line: self.line)
+        }
+        guard columns.count == 1 else {
+            var error = DqliteDecodingError(
+                .invalidRecord, columnName: "", columnIndex: -1, targetType: "", valueType: nil, file: self.file,
+                line: self.line)
+            error.reason = DqliteRowDecoder.ambiguity(of: key)
+            throw error
         }
         self.matches.append(KeyMatch(key: key, firstColumn: self.firstColumn, column: column))
         self.hasNewMatches = true
