@@ -79,9 +79,20 @@ public struct DqliteCell: Sendable {
         _ code: DqliteDecodingError.Code = .typeMismatch, as type: Value.Type
     ) -> DqliteDecodingError {
         let isNull = code == .typeMismatch && self.dataType == .null
-        return DqliteDecodingError(
+        var error = DqliteDecodingError(
             isNull ? .unexpectedNull : code, columnName: self.columnName, columnIndex: self.columnIndex,
             targetType: "\(type)", valueType: self.dataType, file: self.file, line: self.line)
+        if code == .outOfRange, let enumeration = type as? any (CaseIterable & RawRepresentable).Type {
+            error.reason = Self.cases(of: enumeration)
+        }
+        return error
+    }
+
+    private static func cases<Value: CaseIterable & RawRepresentable>(of _: Value.Type) -> String {
+        let (all, limit) = (Value.allCases, 20)
+        let values: [String] = all.prefix(limit).map { String(reflecting: $0.rawValue) }
+        return "its cases are " + values.joined(separator: ", ")
+            + (all.count > limit ? ", and \(all.count - limit) more" : "")
     }
 }
 
