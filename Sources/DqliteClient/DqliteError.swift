@@ -238,29 +238,24 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
 
     /// The reasons of this error and of those that have caused it.
     private var explanation: String? {
-        // These messages contain only names, although SQLite or the dqlite encoding cannot say so.
-        let hasOnlyNames =
-            self.violatedConstraint != nil || [.missingName, .notAuthorized, .requiresTLS].contains(self.cause)
         let inner =
             (self.underlyingError as? DqliteError)?.explanation ?? (self.underlyingError as? TLSFailure)?.description
             ?? (self.underlyingError as? DqliteDecodingError)?.problem
-        guard let own = self.content.reason ?? (hasOnlyNames ? self.server?.message : nil) else { return inner }
+        guard let own = self.content.reason ?? self.messageWithoutValues else { return inner }
         return inner.map { $0 == own ? own : "\(own): \($0)" } ?? own
     }
 
     /// The code, the result code, the outcome, the source location, and every message that the client or the node has
-    /// worded. It can name tables, columns, constraints, and databases, but contains no values and no SQL.
+    /// worded. It can quote the schema, and a name or a keyword of the statement, but contains no values.
     ///
-    /// The messages of SQLite, of triggers, and of your own code can quote both, so only ``debugDescription`` has them.
+    /// It also has SQLite's message for an ordinary mistake, with `…` in place of a value. Other messages of SQLite,
+    /// and those of triggers and of your own code, can quote values, so only ``debugDescription`` has them.
     public var description: String {
         var text = "DqliteError(\(self.code)"
         if let server = self.server { text += " \(server.resultCodeName ?? "\(server.extendedResultCode)")" }
         if let database = self.content.database { text += " in the database \(database.debugDescription)" }
-        if let explanation = self.explanation {
-            text += ": \(explanation)"
-        } else if self.server != nil {
-            text += ": String(reflecting:) shows the message"
-        }
+        if let explanation = self.explanation { text += ": \(explanation)" }
+        if let advice = self.content.advice { text += "; \(advice)" }
         if self.outcome != .notCommitted { text += ", outcome: \(self.outcome)" }
         return text + " at \(self.file):\(self.line))"
     }

@@ -1,11 +1,12 @@
 import DqliteProtocol
 
-// Only this file reads the words of messages: those of SQLite, and those for which an encoding has no field.
+// Only this file and `MessageForms` read the words of messages: those of SQLite, and those for which an encoding has no
+// field.
 
 extension DqliteError {
     /// The reason for a rejection, if its code has several.
     enum Cause {
-        case unknownRevision, notAuthorized, requiresTLS, missingName, foreignKeyMismatch, overload, tooLong
+        case unknownRevision, notAuthorized, requiresTLS, foreignKeyMismatch, overload, tooLong
         /// The node is stopping, or replacing its databases.
         case engineClosed
         /// The client has not sent the request.
@@ -20,6 +21,22 @@ extension DqliteError {
         guard self.isConstraintViolation, let server = self.server else { return nil }
         let message: Substring = server.message.dropLast(server.reportsRollback ? ServerInfo.rollback.count : 0)
         return message.firstRange(of: " constraint failed: ").map { String(message[$0.upperBound...]) }
+    }
+
+    /// The node's message without values, or `nil` if there is none. This is for the messages that SQLite has worded,
+    /// and for the dqlite encoding, which cannot say that a message is safe.
+    var messageWithoutValues: String? {
+        guard let server = self.server else { return nil }
+        // The message of SQLITE_CONSTRAINT_TRIGGER is the trigger's own.
+        let namesConstraint: Bool = self.violatedConstraint != nil && server.extendedResultCode != 1811
+        if namesConstraint || self.cause == .notAuthorized || self.cause == .requiresTLS { return server.message }
+        let end: String = server.reportsRollback ? ServerInfo.rollback : ""
+        let message = String(server.message.dropLast(end.count))
+        let advice = "String(reflecting:) shows the message"
+        guard let part = MessageForms.safePart(of: message, code: server.extendedResultCode, sql: self.sql) else {
+            return advice
+        }
+        return part == message ? server.message : "\(part)\(end); \(advice)"
     }
 }
 
@@ -43,10 +60,6 @@ extension DqliteError.ServerInfo {
         if limits.contains(where: { message.hasPrefix($0) }) { return .tooLong }
         let closings: [String] = ["interrupted: the node ", "the node is receiving a snapshot"]
         if closings.contains(where: { message.hasPrefix($0) }) { return .engineClosed }
-        let kinds = ["table", "column", "function", "collation sequence", "module"]
-        if kinds.contains(where: { message.hasPrefix("no such \($0): ") }) || message.hasPrefix("unknown function: ") {
-            return .missingName
-        }
         return message.hasPrefix("foreign key mismatch") ? .foreignKeyMismatch : nil
     }
 }

@@ -99,8 +99,6 @@ import Testing
         #expect(error(787, "FOREIGN KEY constraint failed").violatedConstraint == nil)
         #expect(error(1, "no such table: sale").description.contains("SQLITE_ERROR: no such table: sale at F.swift:3"))
         let syntaxError = error(1, "near \"secret\": syntax error")
-        #expect(
-            syntaxError.description
-                == "DqliteError(sqlite SQLITE_ERROR: String(reflecting:) shows the message at F.swift:3)")
+        #expect(syntaxError.description.contains("near \"…\": syntax error; String(reflecting:) shows the message"))
     }
 }

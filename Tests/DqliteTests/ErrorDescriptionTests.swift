@@ -4,7 +4,7 @@ import Foundation
 import TestTraits
 import Testing
 
-/// The description of an error has the words of the library, and neither values nor SQL.
+/// The description of an error says what is wrong, and has no values.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ErrorDescriptionTests {
     private struct Leak: Error, CustomStringConvertible { let description = "leaks 4711" }
@@ -23,6 +23,11 @@ struct ErrorDescriptionTests {
         CREATE TRIGGER r BEFORE DELETE ON t BEGIN SELECT RAISE(ROLLBACK, 'keep 4711'); END;
         CREATE VIRTUAL TABLE search USING fts5 (text);
         INSERT INTO t VALUES (1, 4711, 1);
+        CREATE TABLE strict (n INTEGER) STRICT;
+        CREATE VIEW v AS SELECT 1 AS n;
+        CREATE TRIGGER s INSTEAD OF INSERT ON v BEGIN SELECT RAISE(ABORT, 'my constraint failed: 4711'); END;
+        CREATE TRIGGER u INSTEAD OF DELETE ON v BEGIN SELECT RAISE(ABORT, 'no such table: a4711'); END;
+        CREATE TRIGGER w INSTEAD OF UPDATE ON v BEGIN SELECT new.missing; END;
         """
 
     /// Each statement has 4711 in its SQL, in a value, or in an error of the program, and the words to expect.
@@ -44,6 +49,58 @@ struct ErrorDescriptionTests {
         ("SELECT \("a4711") AS n", "\"n\" contains TEXT, not Int"),
         ("SELECT 4711 UNION SELECT 1", "the statement returned more than one row"),
     ]
+
+    /// Ordinary mistakes, with the words of SQLite.
+    private static let mistakes: [(DqliteQuery, String)] = [
+        ("INSERT INTO t (a) VALUE (4711)", #"near "VALUE": syntax error at"#),
+        ("SELECT a, FROM t WHERE b = 'a4711'", #"near "FROM": syntax error at"#),
+        ("SELECT (1, 4711))", #"near ")": syntax error at"#), ("SELECT (4711", "incomplete input"),
+        ("SELECT id FROM t, child", "ambiguous column name: id"), ("SELECT t.c FROM t", "no such column: t.c at"),
+        ("SELECT \(identifier: "a.b c") FROM t", "no such column: a.b c at"),
+        ("UPDATE v SET n = 4711", "no such column: new.missing"), ("SELECT now()", "no such function: now"),
+        ("INSERT INTO t (c) VALUES (4711)", "table t has no column named c"),
+        ("INSERT INTO t (a, b) VALUES (4711)", "1 values for 2 columns"),
+        ("INSERT INTO t VALUES (4711)", "table t has 3 columns but 1 values were supplied"),
+        ("INSERT INTO t (b) VALUES (4711) ON CONFLICT (b) DO NOTHING", "ON CONFLICT clause does not match any"),
+        ("INSERT INTO child VALUES (4711, \(4711))", "FOREIGN KEY constraint failed"),
+        ("INSERT INTO strict VALUES (\("a4711"))", "cannot store TEXT value in INTEGER column strict.n"),
+        ("SELECT a FROM t WHERE count(*) > 4711", "misuse of aggregate"), ("SELECT abs(1, 4711)", "to function abs()"),
+        ("SELECT 1 UNION SELECT 1, 4711", "do not have the same number of result columns"),
+        ("SELECT 1 IN (SELECT 1, 4711)", "sub-select returns 2 columns - expected 1"),
+        ("SELECT 4711 ORDER BY 2", "1st ORDER BY term out of range"), ("SELECT json(\("a4711"))", "malformed JSON"),
+        ("CREATE TABLE t (a DEFAULT 4711)", "table t already exists"),
+        ("ALTER TABLE t ADD COLUMN b DEFAULT 4711", "duplicate column name: b"),
+        ("ALTER TABLE t ADD COLUMN c NOT NULL", "Cannot add a NOT NULL column with default value NULL"),
+    ]
+
+    /// SQLite quotes a value in the message for each of these statements.
+    private static let quotes: [DqliteQuery] = [
+        "SELECT 1 a 'a4711'", "SELECT 1 a \"a4711\"", "SELECT 1 a x'4711'", "SELECT 4711a", "SELECT 'it's a4711'",
+        "SELECT 0x47110000000000000", "SELECT 1 IN 'a4711'", "INSERT INTO t ('a4711') VALUES (1)",
+        "INSERT INTO v VALUES (1)", "DELETE FROM v", "SELECT * FROM search WHERE search MATCH \("e-mail4711")",
+        "SELECT * FROM search(\("a4711: b"))", "SELECT * FROM search WHERE search = '\"new.a 4711\": b'",
+        "SELECT * FROM search(\("*a4711 values for 2 columns"))", "SELECT json_set('{}', \("4711"), 1)",
+    ]
+
+    @Test(arguments: [Route.ownNode, .dqliteEncoding])
+    func descriptionShowsMistakesButNoValues(route: Route) async throws {
+        try await route.with { client, _ in
+            try await client.execute(DqliteQuery(unsafeSQL: "DROP TABLE t;" + Self.schema))
+            for (query, words) in Self.mistakes {
+                let error = await #expect(throws: DqliteError.self) { try await client.execute(query) }
+                Self.check(error, has: words)
+                var batch = DqliteBatch()
+                batch.add("SELECT 1")
+                batch.add(query)
+                Self.check(await #expect(throws: DqliteError.self) { try await client.execute(batch) }, has: words)
+            }
+            for query in Self.quotes {
+                let error = await #expect(throws: DqliteError.self) { try await client.execute(query) }
+                #expect(error?.server?.message.contains("4711") == true, "\(query.sql)")
+                Self.check(error, has: "String(reflecting:)")
+            }
+        }
+    }
 
     private static func check(_ error: DqliteError?, has words: String) {
         #expect(error?.description.contains(words) == true, "\(String(reflecting: error))")
@@ -79,7 +136,9 @@ struct ErrorDescriptionTests {
                     "INSERT INTO child VALUES (4711, 4711)",
                     "migration 2 failed: a row of child would refer to a missing"
                 ),
-                ("SELECT 1 4711", "migration 2 failed at"),
+                ("SELECT 1 4711", #"migration 2 failed: near "…": syntax error"#),
+                ("ALTER TABLE t ADD b DEFAULT 4711", "migration 2 failed: duplicate column name: b"),
+                ("INSERT INTO v VALUES (1)", "migration 2 failed: String(reflecting:) shows the message"),
             ]
             for (sql, words) in migrations {
                 let error = await #expect(throws: DqliteError.self) {

@@ -69,7 +69,6 @@ import Testing
         let table: [(UInt64, String, DqliteError.Cause?)] = [
             (1, "unrecognized schema version", .unknownRevision),
             (23, "not authorized: no right", .notAuthorized), (23, "the node requires TLS; give", .requiresTLS),
-            (1, "no such table: t", .missingName), (1, "no such column: c", .missingName),
             (1, "foreign key mismatch - t", .foreignKeyMismatch), (23, "not authorized", nil),
             (1811, "not authorized: by a trigger", nil),
         ]
