@@ -151,6 +151,8 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var end: StatementEnd?
         /// The database whose migrations have failed.
         var database: String?
+        /// The meaning of the error for the whole call, with its remedy.
+        var advice: String?
     }
 
     // A class keeps the error small.
@@ -265,6 +267,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         var text = "DqliteError(code: \(self.code), outcome: \(self.outcome)"
         if let database = self.content.database { text += ", database: \(database.debugDescription)" }
         if let message = self.message { text += ", message: \(message)" }
+        if let advice = self.content.advice { text += ", advice: \(advice)" }
         if let server = self.server {
             text += ", server: \(server.extendedResultCode) \(String(reflecting: server.message))"
         }
@@ -298,6 +301,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     func with(failedStatement: Int) -> DqliteError { self.changed { $0.failedStatement = failedStatement } }
     func with(end: StatementEnd) -> DqliteError { self.changed { $0.end = end } }
     func with(database: String) -> DqliteError { self.changed { $0.database = database } }
+    func with(advice: String) -> DqliteError { self.changed { $0.advice = advice } }
     func with(cause: Cause) -> DqliteError { self.changed { $0.cause = cause } }
 
     /// Returns the same error, marked as the error of a statement in `transaction`. Does not mark it if `transaction`

@@ -212,10 +212,11 @@ extension DqliteClient: Service {
             if error.reaction(of: .call) == .retry { return true }
             self.logger.debug("The leader does not respond", metadata: ["address": "\(leader.address)"])
             self.board.note(error)
-            leader.close(
-                DqliteError(
-                    .connectionClosed, reason: "the leader did not respond to a liveness check within livenessTimeout",
-                    underlyingError: error))
+            let reason: String =
+                error.code == .deadlineExceeded
+                ? "the leader did not respond to a liveness check within livenessTimeout"
+                : "the leader has stopped, or cannot be reached"
+            leader.close(DqliteError(.connectionClosed, reason: reason, underlyingError: error))
             return nil
         }
     }

@@ -49,7 +49,7 @@ extension DqliteClient {
         if repeatable { return nil }
         // The program has not chosen the snapshot, so a statement that needs a session is not its mistake.
         let reason = "the read has run on a snapshot, because the leader rolls back transactions, but needs a session"
-        throw run.loss
+        throw run.loss?.asLossOfTransaction
             ?? DqliteError(
                 .sqlite, reason: reason + "; run it again",
                 server: DqliteError.ServerInfo(extendedResultCode: FailureCode.abortRollback, message: reason),
@@ -69,7 +69,7 @@ struct SnapshotRun<Value> {
     var isComplete: Bool { self.loss == nil && !self.needsLeader }
 
     func result() throws -> Value {
-        if let loss { throw loss }
+        if let loss { throw loss.asLossOfTransaction }
         return try self.end.get()
     }
 }

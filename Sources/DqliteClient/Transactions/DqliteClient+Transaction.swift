@@ -144,10 +144,21 @@ extension DqliteClient {
 
             // Run the closure again if the caller allows it, the run had no effect, and the reason can go away. An
             // overload ends the call, because repetitions would prolong it; only background work waits for its end.
-            guard repeatable, reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
+            guard repeatable else { throw reason.asLossOfTransaction }
+            guard reason.outcome == .notCommitted, reason.reaction(of: .transaction) != .fail,
                 !reason.isOverload || attempts.run != nil, await attempts.pause()
             else { throw reason }
             return nil
         }
+    }
+}
+
+extension DqliteError {
+    /// This error with its remedy, if it has cost a transaction whose closure runs only once.
+    var asLossOfTransaction: DqliteError {
+        guard self.canBeRetried, self.isTemporary, !self.isBusy, !self.isOverload, !self.isTooLong else { return self }
+        return self.with(
+            advice: "the transaction has stored nothing, so run it again, or pass repeatable: true if its closure can "
+                + "start over")
     }
 }

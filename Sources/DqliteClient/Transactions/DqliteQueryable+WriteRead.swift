@@ -11,7 +11,7 @@ extension DqliteQueryable {
     /// This function calls `body` at most once, as soon as the transaction has begun. If the transaction is then lost,
     /// for example because the leader crashes, the call stores nothing, and throws an error for which
     /// ``DqliteError/canBeRetried`` is `true`. It does so even if `body` has caught that error or thrown another one. A
-    /// planned restart waits up to 3 seconds for the transaction.
+    /// planned restart lets a transaction of up to two seconds finish.
     ///
     /// Concurrent transactions share their commits, so `body` can read rows that a crash then discards. Its result or
     /// its error reaches you only after everything that it has read is durable.

@@ -52,6 +52,16 @@ import Testing
         }
     }
 
+    @Test func leaderThatHasStoppedIsNotCalledSlow() async throws {
+        let stop: FakeCluster.Respond = { cluster, _, _ in cluster.state.withLock { $0.unreachable = [0, 1, 2] } }
+        try await FakeCluster.with(.dqlite, respond: stop) { cluster in
+            try await cluster.client(Self.useDefaults) { client in
+                let error = await #expect(throws: DqliteError.self) { try await client.execute("DELETE FROM t") }
+                #expect(error?.message == "the leader has stopped, or cannot be reached")
+            }
+        }
+    }
+
     @Test(arguments: bothEncodings)
     func distantLeaderIsFoundAndKept(_ encoding: WireEncoding) async throws {
         let slowly: FakeCluster.Respond = { _, _, exchange in

@@ -110,6 +110,7 @@ struct OneShotTests {
                 #expect(items == Array(1...100), label)
             } catch {
                 #expect((error as? DqliteError)?.canBeRetried == true && !fault.isPlanned, "\(label): \(error)")
+                #expect("\(error)".contains("has stored nothing") && "\(error)".contains("repeatable: true"), label)
             }
             #expect(runs == 1, label)
             try await strike?.value
