@@ -19,11 +19,11 @@ extension DqliteQueryable {
     /// An error of `body` rolls the transaction back. In a transaction, this function creates a savepoint.
     ///
     /// A `DqliteDatabase` on a follower runs `body` on its own replica, which saves a round trip for each statement.
-    /// The closure continues on the leader, without starting over, if it uses `random()` or a custom function,
-    /// collation, or extension, also through a default, an index, or a trigger. The same holds for a PRAGMA, a change
-    /// of the schema, a TEMP table, a nested `read`, a batch, a prepared statement, and large or slow work. The
-    /// follower stops using its replica for a while if that has cost more time than it has saved, for example because
-    /// the closures have only one statement, or a commit takes longer than their round trips.
+    /// The closure continues on the leader, without starting over, if it uses `random()`, `printf()`, or a custom
+    /// function, collation, or extension, also through a default, an index, or a trigger. The same holds for a PRAGMA,
+    /// a change of the schema, a TEMP table, a nested `read`, a batch, a prepared statement, and large or slow work.
+    /// The follower stops using its replica for a while if that has cost more time than it has saved, for example
+    /// because the closures have only one statement, or a commit takes longer than their round trips.
     ///
     /// On a replica, SQL's `now` is behind the leader's clock by about half a round trip. If the leader gets another
     /// result than the replica, the call fails with a temporary error unless it is repeatable, and only repeatable

@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import DqliteProtocol
 
 /// Keeps a request without a session from taking 0 for the rowid that an earlier request has inserted.
 extension Connection {
@@ -22,5 +23,28 @@ extension Connection {
     static func withoutSession(_ function: String, _ action: String) -> String {
         "\(function) has no value, because this request has not \(action), and requests without a session share no "
             + "state; run the statements in one transaction, or use RETURNING or the result of the earlier call"
+    }
+}
+
+/// Notices the random rowids that SQLite chooses if a table has the largest possible one.
+extension Connection {
+    func watchRowIDs() {
+        sqlite3_update_hook(
+            self.handle,
+            { context, operation, _, table, rowID in
+                // A random rowid has 62 bits, so only one in a billion is smaller than this.
+                guard operation == SQLITE_INSERT, rowID >= 1 << 32, let context, let table else { return }
+                let connection = Unmanaged<Connection>.fromOpaque(context).takeUnretainedValue()
+                connection.tablesWithLargeRowIDs.insert(String(cString: table))
+            }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    /// Returns `true` if an insert since the last call may have got a random rowid. If this misses one, because a
+    /// column has the name `_rowid_`, the leader still refutes the transaction (rule 86).
+    func takeRandomRowID() -> Bool {
+        exchange(&self.tablesWithLargeRowIDs, with: []).contains { table in
+            let sql = "SELECT 1 FROM main.\(table.quoted()) WHERE _rowid_ = \(Int64.max)"
+            return (try? self.texts(of: sql))?.isEmpty != true
+        }
     }
 }

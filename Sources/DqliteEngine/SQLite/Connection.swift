@@ -26,6 +26,8 @@ final class Connection {
     let definitions: ConnectionDefinitions?
     /// The indexes that statements may use, or `nil` before the first statement of a client.
     var indexes: ConnectionIndexes?
+    /// The tables that have got a rowid which can be random; see ``watchRowIDs()``.
+    var tablesWithLargeRowIDs: Set<String> = []
     private let maximumValueSize: Int32
     private let memory = MemoryAccount()
     private let memoryLimits: (statement: Int, connection: Int)?

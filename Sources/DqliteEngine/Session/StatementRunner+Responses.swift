@@ -12,7 +12,7 @@ extension StatementRunner {
         let execution = self.running
         let reason = self.stopFlag.take()
         if reason == .closing || reason == .interrupted, execution.context.timeout == nil { self.noteHangUp() }
-        let result = self.hasLackedCollation ? .failure(Self.notOnCopy) : result
+        let result = self.mayDifferFromLeader() ? .failure(Self.notOnCopy) : result
         var response = result.isError ? self.abandonRequest(result, stoppedBy: reason) : result
         self.noteCommits()
         // This is a part of the receipt.

@@ -40,21 +40,31 @@ extension StatementRunner {
             Unmanaged<Authorizer>.fromOpaque(context!).takeUnretainedValue().hasAllowedState = true
         }
         // Random values would differ from the leader's. The authorizer does not report the functions in the default of
-        // a column, so replace them with functions that fail.
-        for (name, arguments): (String, Int32) in [("random", 0), ("randomblob", 1)] {
+        // a column, so replace them with functions that fail. The same goes for `printf`, which can return NULL instead
+        // of an error if its result exceeds the copy's lower limit.
+        let functions: [(String, Int32, Int32)] = [
+            ("random", 0, 0), ("randomblob", 1, 0), ("printf", -1, SQLITE_DETERMINISTIC),
+            ("format", -1, SQLITE_DETERMINISTIC),
+        ]
+        for (name, arguments, flags) in functions {
             let result: Int32 = sqlite3_create_function_v2(
-                connection.handle, name, arguments, SQLITE_UTF8 | SQLITE_INNOCUOUS, nil,
-                { call, _, _ in sqlite3_result_error(call, "only the leader can choose random values", -1) }, nil, nil,
+                connection.handle, name, arguments, SQLITE_UTF8 | SQLITE_INNOCUOUS | flags, nil,
+                { call, _, _ in sqlite3_result_error(call, "only the leader can run this function", -1) }, nil, nil,
                 nil)
             guard result == SQLITE_OK else { throw connection.error(ResultCode(result)) }
         }
+        connection.watchRowIDs()
         return Writer(
             connection: connection, generation: self.database.generation,
             statementCapacity: limits.statementCacheCapacity)
     }
 
-    /// Whether a statement on a copy may have run without an index. SQLite can compile it again while it runs.
-    var hasLackedCollation: Bool { self.isOnCopy && self.overlay?.connection.authorizer.hasAllowedState == true }
+    /// Returns `true` if a statement that has run on a copy can have another result on the leader.
+    func mayDifferFromLeader() -> Bool {
+        guard self.isOnCopy, let connection = self.overlay?.connection else { return false }
+        // It may have run without an index, because SQLite can compile it again while it runs.
+        return connection.takeRandomRowID() || connection.authorizer.hasAllowedState
+    }
 
     /// Call this just before a statement runs. It does nothing for a session on the leader.
     func prepareCopy(for statement: Statement, on connection: Connection) throws(EngineError) {

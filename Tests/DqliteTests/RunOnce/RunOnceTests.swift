@@ -189,10 +189,9 @@ struct RunOnceTests {
         }
     }
 
-    /// After the largest rowid, SQLite chooses random ones, so the copy and the leader differ.
     @Test(.enabled(if: isTimeSimulated, "a slow machine can end any turn"))
     func refutedTurnIsTheLastOneUntilTheLeaderChanges() async throws {
-        try await TurnCluster.with("CREATE TABLE t (n); INSERT INTO t (rowid, n) VALUES (\(Int64.max), 0)") { turns in
+        try await TurnCluster.with(TurnCluster.differingSchema) { turns in
             let first = await turns.run(1, on: [turns.follower]) { transaction, _ in try await transaction.add(-1) }[0]
             let error = #expect(throws: DqliteError.self) { try first.get() }
             #expect(error?.canBeRetried == true && turns.counts.replayed == 1)

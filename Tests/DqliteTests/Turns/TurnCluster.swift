@@ -13,6 +13,10 @@ struct TurnCluster: Sendable {
     let followers: [DqliteDatabase]
     let followerIDs: [UInt64]
 
+    /// A table into which a copy and the leader insert different rowids. After the largest one, SQLite chooses random
+    /// ones, and the column `_rowid_` keeps the copy from noticing that.
+    static let differingSchema = "CREATE TABLE t (n, _rowid_ AS (0)); INSERT INTO t (rowid, n) VALUES (\(Int64.max), 0)"
+
     var follower: DqliteDatabase { self.followers[0] }
     var all: [DqliteDatabase] { [self.leader] + self.followers }
 

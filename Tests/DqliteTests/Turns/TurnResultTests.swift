@@ -50,6 +50,39 @@ struct TurnResultTests {
         }
     }
 
+    @Test func randomRowidIsTheStoredOne() async throws {
+        let schema = """
+            CREATE TABLE t (id INTEGER PRIMARY KEY, n); INSERT INTO t VALUES (\(Int64.max), -1);
+            CREATE TABLE large (id INTEGER PRIMARY KEY); INSERT INTO large VALUES (1 << 61)
+            """
+        try await TurnCluster.with(schema) { turns in
+            let results = await turns.run(self.count) { transaction, _ in
+                try await transaction.execute("INSERT INTO large VALUES (NULL)").changes
+            }
+            #expect(try results.map { try $0.get() }.allSatisfy { $0 == 1 })
+            turns.expectNoMove()
+            let ids = try await turns.run(self.count) { transaction, number -> Int64 in
+                let insert: DqliteQuery = "INSERT INTO t (n) VALUES (\(number))"
+                if number % 2 == 0 { return try await transaction.value("\(insert) RETURNING id") }
+                return try await transaction.execute(insert).lastInsertRowID
+            }.map { try $0.get() }
+            let stored = try await turns.leader.values("SELECT id FROM t WHERE n >= 0 ORDER BY n", as: Int64.self)
+            #expect(try await stored.collect() == ids)
+        }
+    }
+
+    @Test func formattedTextHasTheLimitOfTheLeader() async throws {
+        try await TurnCluster.with("CREATE TABLE t (n, label AS (printf('%03d', n)) UNIQUE)") { turns in
+            let sizes = try await turns.run(4) { transaction, number -> Int? in
+                let name: DqliteQuery = number % 2 == 0 ? "printf" : "format"
+                let size = try await transaction.value("SELECT length(\(name)('%*d', 1100000, 1))", as: Int?.self)
+                try await transaction.add(number)
+                return size
+            }.map { try $0.get() }
+            #expect(Set(sizes) == [1_100_000])
+        }
+    }
+
     @Test(arguments: ["CURRENT_TIMESTAMP", "(strftime('%Y-%m-%d %H:%M:%f'))"])
     func returnedTimeIsTheStoredOne(time: String) async throws {
         // A whole second passes, so that the time of a statement and that of its replay differ in some of them.
@@ -232,16 +265,13 @@ struct TurnResultTests {
         }
     }
 
-    /// After the largest rowid, SQLite chooses random ones, so the copy and the leader differ.
-    ///
-    /// - Returns: Whether the table has the rowid of a closure that has returned it, and of one that has thrown it.
+    /// Returns whether the table has the rowid of a closure that has returned it, and of one that has thrown it.
     private func reportsStoredRowID(
         configure: @escaping @Sendable (inout DqliteConfiguration) -> Void = { _ in }
     ) async throws -> Bool {
         struct Thrown: Error { var run: Int }
         var isTrue = false
-        let schema = "CREATE TABLE t (n); INSERT INTO t (rowid, n) VALUES (\(Int64.max), 0)"
-        try await TurnCluster.with(schema, configure: configure) { turns in
+        try await TurnCluster.with(TurnCluster.differingSchema, configure: configure) { turns in
             let insert: DqliteQuery = "INSERT INTO t VALUES (1)"
             let id = try await turns.follower.write(repeatable: true) { try await $0.execute(insert).lastInsertRowID }
             isTrue = try await turns.leader.values("SELECT rowid FROM t WHERE n", as: Int64.self).collect() == [id]
