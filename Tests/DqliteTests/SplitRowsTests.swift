@@ -79,6 +79,40 @@ import Testing
         }
     }
 
+    @Test(arguments: [Route.ownNode, .dqliteEncoding]) func failKeepsNoRowOfASmallCall(route: Route) async throws {
+        try await route.with { client, _ in
+            try await client.execute(
+                "CREATE TRIGGER g BEFORE INSERT ON t WHEN new.n < 0 BEGIN SELECT RAISE(FAIL, 'negative'); END")
+            func insert(_ numbers: [Int], _ tail: DqliteQuery = "") -> DqliteQuery {
+                var query: DqliteQuery = "INSERT INTO t \(rows: numbers) \(tail)"
+                query.undoesRowsOnFailure = true
+                return query
+            }
+            var batch = DqliteBatch()
+            batch.add(insert([1, -1]))
+            let calls: [() async throws -> Void] = [
+                { try await client.execute(insert([1, -1])) }, { try await client.execute(batch) },
+                { _ = try await client.query(insert([1, -1], "RETURNING n")).collect() },
+                { _ = try await client.withConnection { try await $0.execute(insert([1, -1])) } },
+            ]
+            for call in calls {
+                let error = await #expect(throws: DqliteError.self) { try await call() }
+                #expect(error?.isConstraintViolation == true && error?.outcome == .notCommitted)
+            }
+            try await client.write { transaction in
+                try await transaction.add(2)
+                let error = await #expect(throws: DqliteError.self) { try await transaction.execute(insert([1, -1])) }
+                #expect(error?.isConstraintViolation == true)
+            }
+            #expect(try await client.execute(insert([3, 4])).changes == 2)
+            #expect(try await client.values(insert([5], "RETURNING n"), as: Int.self).collect() == [5])
+            #expect(try await client.numbers() == [2, 3, 4, 5])
+            // SQLite alone keeps the first row.
+            await #expect(throws: DqliteError.self) { try await client.execute("\(insert([1, -1]))") }
+            #expect(try await client.numbers() == [1, 2, 3, 4, 5])
+        }
+    }
+
     @Test func keysOfTheCallerStayAsTheyWere() async throws {
         try await Route.ownNode.with { client, _ in
             try await client.execute(Self.schema)

@@ -46,15 +46,16 @@ extension DqliteQueryable {
         inTransaction: (DqliteTransaction, AnySequence<DqliteQuery>) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
         let outer = self as? DqliteTransaction
+        let isManual: Bool = (self as? DqliteConnection)?.mayHaveManualTransaction == true
         if let whole = parts.whole(upTo: Requester.maximumRequestSize) {
             do throws(DqliteError) {
-                if outer == nil, let alone { return try await alone(whole) }
+                if outer == nil, !parts.isUnsplit || isManual, let alone { return try await alone(whole) }
                 // After such an error, SQLite can keep the earlier rows of a statement.
                 return try await self.allOrNothing(options, file, line) {
                     try await inTransaction($0, AnySequence([whole]))
                 }
             } catch {
-                guard error.isTooLarge, error.outcome == .notCommitted, outer?.state.ending == nil,
+                guard !parts.isUnsplit, error.isTooLarge, error.outcome == .notCommitted, outer?.state.ending == nil,
                     (self as? DqliteConnection)?.mayHaveManualTransaction != true
                 else { throw error }
             }

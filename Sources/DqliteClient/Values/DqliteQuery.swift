@@ -28,6 +28,11 @@ public struct DqliteQuery: Hashable, Sendable, ExpressibleByStringInterpolation 
     /// Whether no client adapts the comparisons of this query, or checks the places of its text. Generated functions
     /// set this, because their build has done so. For other SQL, see ``DqliteCallOptions/sendsSQLUnchanged``.
     public var sendsSQLUnchanged = false
+    /// Whether a client runs the statement in a transaction or a savepoint, so that a failure undoes all its rows.
+    ///
+    /// Generated functions set this for an INSERT of many rows that can resolve a conflict with FAIL. It has no effect
+    /// after your own BEGIN, and fragments do not pass it on.
+    public var undoesRowsOnFailure = false
     /// The rows of an INSERT that may need several statements.
     var unboundRows: RowParts.Source?
     /// The index of the column for each value that a record decodes, or an empty array if the columns are in order.

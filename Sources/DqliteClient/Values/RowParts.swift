@@ -110,9 +110,15 @@ struct RowParts {
     /// The SQL before the rows, and that after them.
     private let head: Substring, tail: Substring
     private let valuesPerRow: Int
+    /// Whether the query has its rows already, and only needs a transaction of its own.
+    var isUnsplit: Bool { self.rows.count == 0 }
 
     /// Returns `nil` if the query must be sent as it is.
     init?(_ query: DqliteQuery) {
+        if query.undoesRowsOnFailure, query.unboundRows == nil {
+            self.init(unsplit: query)
+            return
+        }
         // A program's own `DqliteQueryable` may have changed the SQL.
         guard let rows = query.unboundRows, let range = query.sql.utf8.firstRange(of: rows.placeholder.utf8)
         else { return nil }
@@ -124,9 +130,19 @@ struct RowParts {
         self.rows = rows
         self.query = query
         self.query.unboundRows = nil
+        self.query.undoesRowsOnFailure = false
         self.head = Substring(query.sql.utf8.prefix(offset))
         self.tail = Substring(query.sql.utf8.dropFirst(offset + rows.placeholder.utf8.count))
         self.valuesPerRow = SQLText.valueCount(of: rows.group)
+    }
+
+    private init(unsplit query: DqliteQuery) {
+        self.rows = Source(count: 0, group: "", offset: 0) { _, _ in }
+        self.query = query
+        self.query.undoesRowsOnFailure = false
+        self.head = ""
+        self.tail = ""
+        self.valuesPerRow = 0
     }
 
     /// Returns the number of rows for a statement that may have some number of parameters in its rows.
@@ -138,6 +154,7 @@ struct RowParts {
     /// Returns one statement with all rows, or `nil` if it would have too many parameters or too much SQL, or if the
     /// values of the rows have more than `size` bytes.
     func whole(upTo size: Int) -> DqliteQuery? {
+        if self.isUnsplit { return self.query }
         let count: Int = self.rows.count
         guard count * self.valuesPerRow + self.query.bindings.count <= self.rows.limits.values else { return nil }
         let bound = self.bind(0..<count, upTo: size)
