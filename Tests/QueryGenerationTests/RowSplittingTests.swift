@@ -58,6 +58,7 @@ import Testing
         ),
         (plain, "INSERT INTO t (a, id) VALUES (:a, last_insert_rowid() + 2)", "last_insert_rowid()"),
         (plain, "INSERT OR FAIL INTO t (a) VALUES (:a)", "FAIL keeps"),
+        (plain, "INSERT OR FAIL INTO t (a, b) VALUES (:a, (SELECT 'b'))", "FAIL keeps"),
         (table("UNIQUE (a) ON CONFLICT FAIL"), insert, "FAIL keeps"),
         (plain + trigger("SELECT RAISE(FAIL, 'no') WHERE new.a < 0"), insert, "FAIL keeps"),
     ]
@@ -84,5 +85,6 @@ import Testing
         let (code, warnings) = try self.generate(schema, sql)
         #expect(code.contains("because: \"" + reason) && !code.contains("manyRows"))
         #expect(warnings.count == 1 && warnings[0].contains(reason))
+        #expect(code.contains("query.undoesRowsOnFailure = true") == reason.hasPrefix("FAIL"))
     }
 }

@@ -112,6 +112,7 @@ struct FunctionCode {
         case .refused(let reason):
             file.line("\(query).refuseSplitting(")
             file.indented { $0.line("because: \(SwiftFile.quoted(reason)))") }
+            if self.function.splitting == .keepsRows { file.line("\(query).undoesRowsOnFailure = true") }
         case nil: break
         }
         guard self.function.rowType != nil else { return }

@@ -11,6 +11,9 @@ enum RowSplitting: Equatable {
     case checkingEachPart(table: String)
     case refused(reason: String)
 
+    /// The statement can resolve a conflict with FAIL, so even a small call needs a transaction.
+    static let keepsRows: RowSplitting = .refused(reason: "FAIL keeps the rows before a conflict; use ABORT")
+
     var isRefused: Bool { if case .refused = self { true } else { false } }
 
     /// Returns `nil` if the statement repeats no rows. Warns if a large call can fail although one statement would not.
@@ -39,6 +42,14 @@ enum RowSplitting: Equatable {
     }
 
     private static func analyze(_ sql: SQLText, _ database: Database) -> RowSplitting {
+        let text: String = sql.text(0..<sql.count)
+        let program = database.program(of: text)
+        // P2 of a Halt says what to undo, and 3 is FAIL. A virtual table needs no Halt for that.
+        if sql.isWord(2, "FAIL") && sql.isWord(1, "OR")
+            || program?.contains(where: { $0[0].hasPrefix("Halt") && $0[2] == "3" }) == true
+        {
+            return .keepsRows
+        }
         guard sql.isWord(0, in: ["INSERT", "REPLACE"]) else {
             return .refused(reason: "it does not begin with INSERT or REPLACE")
         }
@@ -51,8 +62,7 @@ enum RowSplitting: Equatable {
         if hasSubquery {
             return .refused(reason: "a subquery would see the rows of earlier parts; pass its result as a parameter")
         }
-        let text: String = sql.text(0..<sql.count)
-        guard let program = database.program(of: text), let accesses = try? database.accesses(of: text) else {
+        guard let program, let accesses = try? database.accesses(of: text) else {
             return .refused(reason: "the build could not analyze it")
         }
         // The program includes the defaults that it uses. All triggers follow it, and each begins with Init.
@@ -63,12 +73,6 @@ enum RowSplitting: Equatable {
             if name == "changes" || name == "total_changes" || name == "last_insert_rowid" && index < firstTrigger {
                 return .refused(reason: "\(name)() would describe an earlier part")
             }
-        }
-        // P2 of a Halt says what to undo, and 3 is FAIL. A virtual table needs no Halt for that.
-        if sql.isWord(2, "FAIL") && sql.isWord(1, "OR")
-            || program.contains(where: { $0[0].hasPrefix("Halt") && $0[2] == "3" })
-        {
-            return .refused(reason: "FAIL keeps the rows before a conflict; use ABORT")
         }
         if accesses.contains(where: { $0.table == "sqlite_sequence" }) {
             return .refused(reason: "a trigger uses sqlite_sequence, which SQLite updates after each statement")
