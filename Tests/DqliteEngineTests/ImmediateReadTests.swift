@@ -29,6 +29,19 @@ import Testing
         #expect(try database.run(sql) == [[.integer(1), .text("new"), .integer(3)]])
     }
 
+    @Test func readWithDateRunsOnCallingThreadOnlyIfTheDateIsAllowed() throws {
+        let (sql, date) = ("SELECT a FROM t WHERE a > ? AND b < ?", Value.iso8601("2027-01-01 00:00:00"))
+        let database = try TestDatabase(compiling: sql, [.integer(0), .null])
+        #expect(try database.run(sql, [.integer(0), date]) == nil, "the statement is not judged yet")
+        try database.compile(sql, [.integer(0), date])
+        #expect(try database.run(sql, [.integer(0), date]) == [])
+        #expect(try database.run(sql, [date, date]) == nil)
+        try database.session.exec("DROP TABLE t; CREATE TABLE t (a INTEGER PRIMARY KEY, b INTEGER)")
+        try database.compile(sql, [.integer(0), .null])
+        #expect(try database.run(sql, [.integer(0), .null]) == [])
+        #expect(try database.run(sql, [.integer(0), date]) == nil)
+    }
+
     @Test func readNeedsLease() throws {
         let sql = "SELECT b FROM t WHERE a = 1"
         let database = try TestDatabase(compiling: sql)
@@ -169,6 +182,7 @@ private struct TestRead: ImmediateRead {
             switch value {
             case .integer(let value): bind(.integer(value))
             case .text(let text): Array(text.utf8).withUnsafeBytes { bind(.text($0)) }
+            case .iso8601(let text): Array(text.utf8).withUnsafeBytes { bind(.iso8601($0)) }
             default: bind(.null)
             }
         }

@@ -73,6 +73,7 @@ enum SelfTest {
         }
         if let problem = try Self.wrongAssumptionAboutKeys() { throw Self.failure(problem) }
         try Self.checkQueryOnly()
+        if let problem = try Self.wrongAssumptionAboutDates() { throw Self.failure(problem) }
         try Self.checkJoin()
     }
 

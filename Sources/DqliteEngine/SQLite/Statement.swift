@@ -102,6 +102,10 @@ final class Statement {
     private var columns: (object: AnyObject, compilations: Int32)?
     /// The number of runs for which ``hasSmallResult()`` will return `false`.
     private var largeRuns = 0
+    /// The positions of the bound parameters that the request marks as dates, counted from 1.
+    private(set) var boundDates: [Int] = []
+    /// This is `nil` until the statement gets a date.
+    var dateVerdict: DateVerdict?
 
     private init(handle: OpaquePointer, traits: Traits) {
         self.handle = handle
@@ -112,7 +116,7 @@ final class Statement {
 
     deinit { sqlite3_finalize(self.handle) }
 
-    private var recompilations: Int32 { sqlite3_stmt_status(self.handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
+    var recompilations: Int32 { sqlite3_stmt_status(self.handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
 
     /// Whether a statement that writes must be compiled again before its next run.
     ///
@@ -402,14 +406,18 @@ final class Statement {
         let hasFailed = sqlite3_reset(self.handle) != SQLITE_OK
         let code = hasFailed ? sqlite3_extended_errcode(sqlite3_db_handle(self.handle)) : SQLITE_OK
         if self.parameterCount > 0 { sqlite3_clear_bindings(self.handle) }
+        self.forgetDates()
         return code
     }
+
+    private func forgetDates() { if !self.boundDates.isEmpty { self.boundDates.removeAll(keepingCapacity: true) } }
 
     /// Binds parameters from the cursor, without copying text and BLOBs. Parameters without a value stay NULL.
     ///
     /// - Returns: The number of parameters that were bound.
     func bind(_ parameters: inout ParameterCursor, available: Int) throws(BindError) -> Int {
         let count = min(self.parameterCount, available)
+        self.forgetDates()
         for index in 0..<count {
             let value: ValueView?
             do { value = try parameters.next() } catch { throw .wire(error) }
@@ -432,6 +440,7 @@ final class Statement {
     /// - Parameter destructor: What SQLite does with the memory of text and BLOBs. If it is `nil`, the memory must stay
     ///   valid until the next ``reset()``.
     private func bind(_ value: ValueView, at position: Int, destructor: sqlite3_destructor_type?) -> Int32 {
+        if case .iso8601 = value { self.boundDates.append(position) }
         let position = Int32(truncatingIfNeeded: position)
         return switch value {
         case .null: sqlite3_bind_null(self.handle, position)

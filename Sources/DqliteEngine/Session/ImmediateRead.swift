@@ -49,7 +49,9 @@ extension EngineSession {
         } run: { reader, statement in
             let memory = reader.rowMemory
             var rows = CellRowsWriter(memory.baseAddress!, capacity: min(memory.count, read.sizeLimit))
-            guard statement.bind(read), statement.readRows(into: &rows) else { return nil }
+            guard statement.bind(read), statement.hasOnlyAllowedDates, statement.readRows(into: &rows) else {
+                return nil
+            }
             return read.copy(
                 UnsafeRawBufferPointer(start: memory.baseAddress, count: rows.count),
                 columns: statement.columns { read.columns(named: $0) })
@@ -93,6 +95,7 @@ extension EngineSession {
             var parameters = script.parameters
             guard script.parameterCount == statement.parameterCount,
                 (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
+                statement.hasOnlyAllowedDates || self.encoding == .dqlite,
                 statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
             else { return nil }
             return true

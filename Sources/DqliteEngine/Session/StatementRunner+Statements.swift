@@ -91,6 +91,7 @@ extension StatementRunner {
                 }
                 try self.prepareKeys(for: statement, on: connection)
                 try self.bind()
+                try self.checkDates(of: statement, on: connection, at: thread)
                 try self.work(for: statement, on: connection)
                 let isCheck = execution.batch?.isChecking == true
                 if isCheck || execution.context.wantsDigest { execution.run.stream.digest = RowsDigest() }
@@ -413,7 +414,11 @@ extension StatementRunner {
         if isFirst, !self.holdsWriteLock {
             try connection.definitions?.checkNewSnapshot()
             // The check would replace SQLite's message.
-            if case .failed = end {} else { try self.checkIndexes(afterFirstStepOf: statement, on: connection) }
+            if case .failed = end {
+            } else {
+                try self.checkIndexes(afterFirstStepOf: statement, on: connection)
+                try self.checkDates(afterFirstStepOf: statement, on: connection)
+            }
         }
         if execution.run.stream.columnsHaveChanged { self.forget(statement) }
         switch end {
