@@ -44,7 +44,7 @@ extension DqliteDatabase {
     /// Returns the rows of a query, and new ones whenever a commit or the time changes them.
     ///
     /// The query also runs when `interval` has passed since its last run. Its parameters stay the same, so get the time
-    /// in SQL, as in `due <= unixepoch()`. The interval must be positive.
+    /// in SQL, as in `due <= CURRENT_TIMESTAMP`. The interval must be positive.
     public func observe(
         _ query: DqliteQuery, refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults,
         file: String = #fileID, line: Int = #line

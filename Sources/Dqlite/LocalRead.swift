@@ -14,12 +14,17 @@ struct LocalRead: ImmediateRead {
     }
 
     func bindParameters(_ bind: (ValueView) -> Void) {
-        for value in self.query.bindings.values {
+        let types = self.query.bindings.types
+        for (index, value) in self.query.bindings.values.enumerated() {
             switch value {
             case .null: bind(.null)
             case .integer(let value): bind(.integer(value))
             case .real(let value): bind(.real(value))
-            case .text(var text): text.withUTF8 { bind(.text(UnsafeRawBufferPointer($0))) }
+            case .text(var text):
+                let isDate = types.contains { $0.index == index && $0.type.isMarkedAsDate }
+                text.withUTF8 {
+                    bind(isDate ? .iso8601(UnsafeRawBufferPointer($0)) : .text(UnsafeRawBufferPointer($0)))
+                }
             case .blob(let bytes): bytes.withUnsafeReadableBytes { bind(.blob($0)) }
             }
         }

@@ -52,6 +52,13 @@ public struct DqliteBindings: Hashable, Sendable {
         self.values += other.values
     }
 
+    /// Returns the values in a range of indexes, with their meanings.
+    package subscript(range: Range<Int>) -> DqliteBindings {
+        var part = DqliteBindings(Array(self.values[range]))
+        part.types = self.types.filter { range.contains($0.index) }.map { ($0.index - range.lowerBound, $0.type) }
+        return part
+    }
+
     /// Records what the last value stands for.
     package mutating func noteLast(as type: TypedText) { self.types.append((self.count - 1, type)) }
 

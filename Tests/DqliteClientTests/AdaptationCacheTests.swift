@@ -6,6 +6,8 @@ import Testing
 @testable import DqliteClient
 
 @Suite(.exclusive) struct AdaptationCacheTests {
+    private typealias Amount = DqliteStored<DqliteForm.DecimalAsText>
+
     private static func adapted(_ query: DqliteQuery) throws -> DqliteQuery? {
         try query.withRightComparisons(.defaults, DqliteConnectionConfiguration())
     }
@@ -13,7 +15,7 @@ import Testing
     @Test func sameSQLGetsTheFormOfEachValue() throws {
         let long = try #require(Decimal(string: "0.12345678901234567891"))
         func query(_ value: some DqliteEncodable) -> DqliteQuery { "SELECT * FROM t WHERE a IN (\(value))" }
-        func sum(_ value: Decimal) -> DqliteQuery { "SELECT sum(a) > \(value) FROM t" }
+        func sum(_ value: Decimal) -> DqliteQuery { "SELECT sum(a) > \(Amount(value)) FROM t" }
         for number in 1...3 {
             let short = try #require(try Self.adapted(query(Decimal(number))))
             #expect(short.sql.contains("CAST") && short.bindings.values == [.text("\(number)"), .text("\(number)")])
@@ -29,7 +31,7 @@ import Testing
 
     @Test func spellingsOfTextStayApart() throws {
         for letter in ["\u{e9}", "e\u{301}"] {
-            let query = try Self.adapted("SELECT '\(unescaped: letter)' FROM t WHERE a > \(Decimal(1))")
+            let query = try Self.adapted("SELECT '\(unescaped: letter)' FROM t WHERE a = \(Amount(1))")
             #expect(query?.sql.utf8.starts(with: "SELECT '\(letter)'".utf8) == true)
         }
     }

@@ -18,7 +18,7 @@ final class JobTests: Sendable {
         CREATE TABLE outbox (id INTEGER PRIMARY KEY, text TEXT);
         CREATE TABLE tenant (id INTEGER);
         CREATE TABLE job (
-            id INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL, due INTEGER NOT NULL DEFAULT (unixepoch())
+            id INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL, due DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP
         );
         CREATE INDEX job_due ON job (due);
         """
@@ -164,13 +164,13 @@ final class JobTests: Sendable {
                 var query = DqliteQuery(
                     unsafeSQL: """
                         -- name: dueJobs :many
-                        SELECT * FROM job WHERE due <= unixepoch() ORDER BY due LIMIT :limit;
+                        SELECT * FROM job WHERE due <= CURRENT_TIMESTAMP ORDER BY due LIMIT :limit;
                         """)
                 query.bindings.append(limit)
                 return try await snapshot.values(query, as: Int.self).converted { String($0) }
             } perform: { id in
                 try await self.send(id)
-                try await database.execute("UPDATE job SET due = due + 3600")
+                try await database.execute("UPDATE job SET due = datetime(due, '+1 hour')")
             }
         }
         try await self.with(work) { _, database in
@@ -178,7 +178,7 @@ final class JobTests: Sendable {
             try await eventually { self.failures("query") == 1 }
             let start: ContinuousClock.Instant = .now
             try await database.execute(
-                "ALTER TABLE job RENAME time TO due; INSERT INTO job VALUES (7, '', unixepoch() + 4)")
+                "ALTER TABLE job RENAME time TO due; INSERT INTO job VALUES (7, '', datetime('now', '+4 seconds'))")
             try await eventually { self.sent == ["7"] }
             #expect(self.times(of: "7")[0] - start >= .seconds(3))
         }

@@ -8,6 +8,8 @@ import Testing
 /// Compares parameters that are text in SQLite with what SQL computes, or finds in JSON.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
 struct ParameterComparisonTests {
+    private typealias Amount = DqliteStored<DqliteForm.DecimalAsText>
+
     private func withAmounts(_ body: (DqliteClient) async throws -> Void) async throws {
         let setup = """
             CREATE TABLE m (i INTEGER, d DECIMAL(20,2), t TEXT, u); CREATE INDEX m_d ON m (d);
@@ -26,7 +28,7 @@ struct ParameterComparisonTests {
     /// The expected rows are those of the same SQL with the number 50 as a literal, and with the numeric column.
     private func check(_ sql: String, in database: DqliteClient) async throws {
         var query = DqliteQuery(unsafeSQL: sql.replacing("#", with: "?"))
-        for _ in 0..<sql.count(where: { $0 == "#" }) { query.bindings.append(Decimal(50)) }
+        for _ in 0..<sql.count(where: { $0 == "#" }) { query.bindings.append(Amount(50)) }
         let textColumn = /\b[tu]\b/.wordBoundaryKind(.simple)
         let literal = DqliteQuery(unsafeSQL: sql.replacing("#", with: "50").replacing(textColumn, with: "d"))
         let (found, expected) = (try await self.rows(query, in: database), try await self.rows(literal, in: database))
@@ -38,13 +40,13 @@ struct ParameterComparisonTests {
             for sql in [
                 "SELECT i FROM m WHERE d + 10 <= #", "SELECT i FROM m GROUP BY i HAVING sum(d) > #",
                 "SELECT i, min(d, #), max(#, d), max(t, #) + 0 FROM m",
-                "SELECT i, t < #, u >= #, # < m.t, # > 7 FROM m",
+                "SELECT i, +t < #, +u >= #, # < +m.t, # > 7 FROM m",
                 "SELECT i, sum(d) AS s FROM m GROUP BY i HAVING s = # OR s > # * 2",
-                "SELECT i, sum(d) \"S\" FROM m GROUP BY i HAVING [s] IN (#, 9)", "SELECT i FROM v WHERE total < #",
+                "SELECT i, sum(d) \"S\" FROM m GROUP BY i HAVING [s] IN (#, 9)", "SELECT i FROM v WHERE +total < #",
                 "WITH c (n, s) AS (SELECT i, d * 1 FROM m) SELECT n FROM c WHERE c.s <> #",
-                "SELECT (SELECT sum(d) FROM m WHERE t > #) > (#), # IN (SELECT d * 1 FROM m), # = 50.0, # IS NULL",
-                "SELECT sum(d) FILTER (WHERE t < #) OVER (ORDER BY i) > # FROM m",
-                "SELECT i FROM m WHERE NOT abs(d) NOT BETWEEN -1 AND # AND # BETWEEN d - 1 AND t",
+                "SELECT (SELECT sum(d) FROM m WHERE +t > #) > (#), # IN (SELECT d * 1 FROM m), # = 50.0, # IS NULL",
+                "SELECT sum(d) FILTER (WHERE +t < #) OVER (ORDER BY i) > # FROM m",
+                "SELECT i FROM m WHERE NOT abs(d) NOT BETWEEN -1 AND # AND # BETWEEN d - 1 AND +t",
                 "SELECT CASE WHEN -d < # THEN d END >= #, iif(d * 1 IS DISTINCT FROM #, 1, 2) FROM m",
                 "SELECT d * 1 /* < ? */ <= coalesce(#, d), '= ?' || i, d * 1 == ifnull(#, 0) FROM m -- > ?",
                 "SELECT max(t) = #, coalesce(t, 0) > #, nullif(d * 1, #) FROM m GROUP BY i",
@@ -76,7 +78,7 @@ struct ParameterComparisonTests {
         func pick(_ words: String...) -> String { words[random.below(words.count)] }
         func operand(_ depth: Int) -> String {
             switch random.below(depth > 0 ? 7 : 3) {
-            case 0: pick("d", "m.d", "\"d\"", "50", "NULL")
+            case 0: pick("+d", "+m.d", "+\"d\"", "50", "NULL")
             case 1: pick("- d", "abs(d)", "d * 1", "i + 49", "d | 0", "d << 0", "i * 25 COLLATE binary")
             case 2: pick("CAST(d AS REAL)", "json_array(d) ->> 0", "coalesce(d, 50)")
             case 3: "(\(condition(depth - 1))) * 50"
@@ -93,7 +95,7 @@ struct ParameterComparisonTests {
             case 2: "# \(comparison) \(x)"
             case 3: "\(x) \(not)BETWEEN \(pick("#", "0")) AND \(pick("#", "d + 1"))"
             case 4: "\(x) \(not)IN (9, #)"
-            case 5: "\(x) \(pick("ISNULL", "NOT NULL", "LIKE '5%'", "IS NOT NULL", "> 9")) \(pick("=", "IS")) i < #"
+            case 5: "\(x) \(pick("ISNULL", "NOT NULL", "LIKE '5%'", "IS NOT NULL", "> 9")) \(pick("=", "IS")) +i < #"
             case 6: "NOT \(condition(depth - 1))"
             default: "\(condition(depth - 1)) \(pick("AND", "OR")) \(condition(depth - 1))"
             }
@@ -105,7 +107,7 @@ struct ParameterComparisonTests {
 
     @Test func everyWayToRunSQLComparesNumbers() async throws {
         try await self.withAmounts { database in
-            let (limit, exact) = (Decimal(50), Decimal(string: "1.000000000000000001")!)
+            let (limit, exact) = (Amount(50), Amount(Decimal(string: "1.000000000000000001")!))
             #expect(try await database.execute("UPDATE m SET d = d WHERE d + 10 <= \(limit)").changes == 2)
             var named = DqliteQuery(
                 unsafeSQL: "SELECT count(*) FROM m WHERE i < :i AND d * 1 < :limit AND t <> :limit AND ?1 > ?")
@@ -119,7 +121,7 @@ struct ParameterComparisonTests {
                     try await $0.execute(limit).changes
                 }
                 #expect(found == [2, 3] && updated == 1)
-                let queries: [DqliteQuery] = ["DELETE FROM m WHERE -d > \(limit - 50)"]
+                let queries: [DqliteQuery] = ["DELETE FROM m WHERE -d > \(Amount(0))"]
                 #expect(try await transaction.pipeline(queries).map(\.changes) == [1])
             }
             // An assignment is no comparison, even if its column has the name of a result.
@@ -130,7 +132,10 @@ struct ParameterComparisonTests {
                 """)
             let text = DqliteValue.text("1.000000000000000001")
             #expect(try await self.rows("SELECT i, t, u FROM m", in: database) == [[6, text, text]])
-            for condition in ["d > \(limit)", "d = \(limit)", "d IN \(list: [limit])"] as [DqliteQuery] {
+            let conditions: [DqliteQuery] = [
+                "d > CAST(\(limit) AS NUMERIC)", "d = \(limit)", "d IN \(list: [limit])",
+            ]
+            for condition in conditions {
                 let plan = try await self.rows("EXPLAIN QUERY PLAN SELECT i FROM m WHERE \(condition)", in: database)
                 #expect("\(plan)".contains("SEARCH m USING INDEX m_d"), "\(condition.sql)")
             }
@@ -139,11 +144,11 @@ struct ParameterComparisonTests {
 
     @Test func comparisonThatCannotBeRightFails() async throws {
         try await self.withAmounts { database in
-            let third = Decimal(1) / 3
+            let third = Amount(Decimal(1) / 3)
             let queries: [(DqliteQuery, String)] = [
                 ("SELECT sum(d) > \(third) FROM m", "more than 15 digits"),
                 ("SELECT d * 1 IN \(list: [third]) FROM m", "more than 15 digits"),
-                ("SELECT max(d, t, \(Decimal(5))) FROM m", "AS NUMERIC"),
+                ("SELECT max(d, t, \(Amount(5))) FROM m", "AS NUMERIC"),
                 ("SELECT unixepoch() < \(Date())", "UnixSeconds"), ("SELECT i * 2 = \(Date()) FROM m", "UnixSeconds"),
                 ("SELECT count(*) > \("5") FROM m", "a String is text"),
                 ("SELECT d + 1 BETWEEN \("-1.5") AND 7 FROM m", "a String is text"),
@@ -183,12 +188,12 @@ struct ParameterComparisonTests {
             try await database.execute(
                 """
                 CREATE TABLE task (meta TEXT, owner TEXT); INSERT INTO task VALUES (\(meta), \(meta.owner)),
-                (json_object('owner', \(meta.owner), 'due', \(meta.due), 'price', \(meta.price)), \(meta.owner))
+                (json_object('owner', \(meta.owner), 'due', \(meta.due), 'price', \(Amount(meta.price))), \(meta.owner))
                 """)
             let conditions: [DqliteQuery] = [
                 "meta ->> 'owner' = \(meta.owner)", "json_extract(meta, \("$.due")) = \(meta.due)",
-                "NOT meta ->> 'due' < \(earlier)", "meta ->> 'price' = \(meta.price)",
-                "meta ->> 'price' > \(Decimal(5))", "(SELECT coalesce(task.meta ->> 'due', 0)) > \(earlier)",
+                "NOT meta ->> 'due' < \(earlier)", "meta ->> 'price' = \(Amount(meta.price))",
+                "meta ->> 'price' > \(Amount(5))", "(SELECT coalesce(task.meta ->> 'due', 0)) > \(earlier)",
                 "owner IN (SELECT value FROM json_each(\(DqliteJSON([meta.owner]))))",
                 "meta ->> 'due' IN (SELECT value FROM json_each(\(DqliteJSON([meta.due]))))",
                 "\(meta.owner) IN (SELECT value FROM json_each(meta))",
@@ -242,7 +247,7 @@ struct ParameterComparisonTests {
     @Test func optionSendsTheSQLUnchanged() async throws {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([])) { cluster, database in
             // For SQLite, every number is less than every text.
-            let query: DqliteQuery = "SELECT 3 + 4 < \(Decimal(5))"
+            let query: DqliteQuery = "SELECT 3 + 4 < \(Amount(5))"
             #expect(try await database.value(query, as: Bool.self) == false)
             #expect(try await database.value(query, as: Bool.self, options: .sendingSQLUnchanged))
             var configuration = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
@@ -262,13 +267,13 @@ struct ParameterComparisonTests {
 
     @Test func textThatSQLComputedEqualsItsDecimal() async throws {
         try await self.withAmounts { database in
-            try await database.execute("UPDATE m SET t = t - \(Decimal(2005) / 10) WHERE i = 3")
+            try await database.execute("UPDATE m SET t = t - \(Amount(Decimal(2005) / 10)) WHERE i = 3")
             try await database.execute("UPDATE m SET t = '19.90' WHERE i = 1")
-            for (value, row) in [(Decimal(0), 3), (Decimal(199) / 10, 1)] {
+            for (value, row) in [(Amount(0), 3), (Amount(Decimal(199) / 10), 1)] {
                 #expect(try await database.value("SELECT i FROM m WHERE t = \(value)", as: Int.self) == row)
                 #expect(try await database.value("SELECT count(*) FROM m WHERE t <> \(value)", as: Int.self) == 4)
             }
-            let limit = Decimal(50)
+            let limit = Amount(50)
             var union = DqliteQuery(unsafeSQL: "SELECT d * 1 > :d FROM m UNION SELECT 1 ORDER BY d * 1 > :d")
             union.bindings.append(limit)
             #expect(try await self.rows(union, in: database) == [[.null], [0], [1]])

@@ -310,7 +310,8 @@ struct SwiftGuideTests {
         } _: { _, database in
             try await database.execute("CREATE TABLE t (a TEXT COLLATE decimal UNIQUE)")
             try await database.execute("INSERT INTO t VALUES (10), (9), (8)")
-            let query: DqliteQuery = "SELECT a FROM t WHERE a > \(Decimal(8)) ORDER BY a"
+            let limit = DqliteStored<DqliteForm.DecimalAsText>(8)
+            let query: DqliteQuery = "SELECT a FROM t WHERE a > \(limit) ORDER BY a"
             let found = try await database.values(query, as: Decimal.self, options: .sendingSQLUnchanged).collect()
             #expect(found == [9, 10])
             let plan = try await database.query("EXPLAIN QUERY PLAN \(query)", options: .sendingSQLUnchanged)
@@ -322,7 +323,7 @@ struct SwiftGuideTests {
     @Test func moneyIsAddedExactly() async throws {
         try await self.withDatabase { database in
             let amount = try #require(Decimal(string: "1.123456789012345678"))
-            let sales = (1...25).map { ($0, 1, amount) }
+            let sales = (1...25).map { ($0, 1, DqliteStored<DqliteForm.DecimalAsText>(amount)) }
             try await database.execute("INSERT INTO sale (number, item, amount) \(rows: sales)")
             let price = DqliteMoney(cents: 59_97)
             try await database.execute("UPDATE sale SET cents = \(price)")

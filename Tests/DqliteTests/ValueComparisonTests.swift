@@ -9,10 +9,13 @@ import Testing
 @Suite(.exclusive, .timeLimit(.minutes(3)))
 struct ValueComparisonTests {
     /// Each kind of values, with the operations that differ in a column, in an expression, in JSON, and between JSON
-    /// and a column. If you change a row, update "Differences from Swift" in docs/comparisons.md.
+    /// and a column. An error counts as a difference.
+    ///
+    /// If you change a row, update "Differences from Swift" in docs/comparisons.md.
     private static let known: [[String]] = [
-        ["`Decimal` in a `TEXT` column", "sorting", "sorting", "", "`=`, `<`"],
-        ["`Decimal` in a `TEXT` column, with more than 15 digits", "sorting", "`<`, sorting", "all", "`=`, `<`"],
+        ["`Decimal` in a `TEXT` column", "`<`, sorting", "sorting", "", "`=`, `<`"],
+        ["`Decimal` in a `TEXT` column, with more than 15 digits", "`<`, sorting", "`<`, sorting", "all", "`=`, `<`"],
+        ["`Decimal` in a `NUMERIC` column", "`<`", "", "", ""],
         ["`Decimal` in a `NUMERIC` column, with more than 15 digits", "all", "all", "all", "`=`, `<`"],
         ["`Cents`", "", "", "all", "`=`, `<`"],
         ["`Date`, and its forms with text", "", "", "", "`=`, `<`"],

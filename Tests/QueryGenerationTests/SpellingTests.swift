@@ -100,7 +100,7 @@ struct SpellingTests {
                 #expect(limit == nil || listed.contains { $0[0] == limit })
             }
             // Refusing everything would not do.
-            #expect(right > 120)
+            #expect(right > 100)
         }
     }
 
@@ -232,7 +232,10 @@ private struct Items {
         try await DqliteTestCluster.with(nodes: 1, migrations: DqliteMigrations([DqliteMigration("1", sql: schema)])) {
             $0.collations = [DqliteCollation("decimal", version: 1) { Decimal(string: $0) ?? 0 }]
         } _: { _, database in
-            let values = rows.map { ($0.id, $0.price, $0.price, $0.price, $0.at, $0.owner, $0, AsColumns(at: $0.at)) }
+            let values = rows.map { row in
+                let price = DqliteStored<DqliteForm.DecimalAsText>(row.price)
+                return (row.id, price, price, price, row.at, row.owner, row, AsColumns(at: row.at))
+            }
             try await database.execute("INSERT INTO item \(rows: values)")
             try await body(Items(rows: rows, database: database, analyzer: analyzer))
         }

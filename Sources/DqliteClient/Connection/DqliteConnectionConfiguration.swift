@@ -50,10 +50,9 @@ public struct DqliteConnectionConfiguration: Hashable, Sendable {
     ///
     /// The adapted comparisons follow these rules:
     ///
-    /// - Decimals compare as numbers. `amount < \(decimal)` is exact for a TEXT column, but can use an index only on a
-    ///   numeric column. The client cannot see a decimal collation, so use a generated function or this setting for a
-    ///   range on such a column.
-    /// - If a SELECT compares a column in that way, its ORDER BY sorts the column by number too, without an index.
+    /// - Decimals, such as those of ``DqliteForm/DecimalAsText``, compare as numbers. `amount < \(decimal)` with a bare
+    ///   column throws an error, because ORDER BY may sort that column as text. For a column with a decimal collation,
+    ///   use a generated function or this setting.
     /// - A comparison with a computed value, as in `sum(amount) > \(decimal)`, fails if the `Decimal` has more than 15
     ///   digits, because SQLite would round it. To allow that, write `CAST(\(decimal) AS NUMERIC)`.
     /// - In a row value such as `(amount, id) > (\(decimal), \(id))`, a plain column compares as it does in ORDER BY,

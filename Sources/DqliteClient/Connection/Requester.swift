@@ -419,7 +419,7 @@ extension DqliteBindings {
     /// Returns the values as they are sent to the node. Throws an error if the statement cannot be sent.
     func protocolValues() throws(DqliteError) -> [Value] {
         if let problem = self.problem { throw DqliteError(.invalidQuery, reason: self.reason, message: problem) }
-        return self.values.map { value in
+        var values: [Value] = self.values.map { value in
             switch value {
             case .null: .null
             case .integer(let value): .integer(value)
@@ -428,5 +428,9 @@ extension DqliteBindings {
             case .blob(let bytes): .blob([UInt8](buffer: bytes))
             }
         }
+        for (index, type) in self.types where type.isMarkedAsDate {
+            if case .text(let text) = values[index] { values[index] = .iso8601(text) }
+        }
+        return values
     }
 }

@@ -7,7 +7,7 @@
 /// The closure runs only when the program asks for the next result, so a slow loop skips results. Each loop over this
 /// sequence begins with the current result, which includes every acknowledged write. Results never go backward.
 ///
-/// A query for which SQLite reads the current time, as in `due <= unixepoch()`, also runs each second.
+/// A query for which SQLite reads the current time, as in `due <= CURRENT_TIMESTAMP`, also runs each second.
 ///
 /// A result can equal the last one if the client has written while the loop was handling that one. For example, if the
 /// loop deletes a job from a queue table, and an identical job is then inserted, the loop must see the new job although
@@ -114,7 +114,7 @@ extension DqliteClient {
     /// Returns the rows of a query, and new ones whenever a commit or the time changes them.
     ///
     /// The query also runs when `interval` has passed since its last run. Its parameters stay the same, so get the time
-    /// in SQL, as in `due <= unixepoch()`. The interval must be positive.
+    /// in SQL, as in `due <= CURRENT_TIMESTAMP`. The interval must be positive.
     public func observe(
         _ query: DqliteQuery, refreshingEvery interval: Duration, options: DqliteCallOptions = .defaults,
         file: String = #fileID, line: Int = #line

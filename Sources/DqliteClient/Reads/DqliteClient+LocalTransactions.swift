@@ -135,11 +135,11 @@ extension DqliteQuery {
         let texts: [String] = SQLText.withBytes(of: self.sql) { sql in
             SQLStatements(sql).map { String(decoding: sql[$0.first.range.lowerBound..<$0.end], as: UTF8.self) }
         }
-        var values: ArraySlice<DqliteValue> = self.bindings.values[...]
+        var rest: Range<Int> = self.bindings.values.indices
         return texts.enumerated().map { index, sql in
-            let own = index == texts.count - 1 ? values : values.prefix(SQLText.valueCount(of: sql))
-            values = values.dropFirst(own.count)
-            var statement = DqliteQuery(unsafeSQL: sql, bindings: DqliteBindings(Array(own)))
+            let own = index == texts.count - 1 ? rest : rest.prefix(SQLText.valueCount(of: sql))
+            rest = rest.dropFirst(own.count)
+            var statement = DqliteQuery(unsafeSQL: sql, bindings: self.bindings[own])
             statement.sendsSQLUnchanged = true
             return statement
         }

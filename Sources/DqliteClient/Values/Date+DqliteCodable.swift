@@ -12,17 +12,20 @@ import NIOCore
 /// as the date needs, up to nine. The text of an earlier date always sorts first. SQLite can therefore compare and sort
 /// such columns, and use their indexes.
 ///
+/// SQLite sorts all text after every number, so a statement fails if it would store a date in a column that is declared
+/// as INTEGER or REAL, or compare it with one. Declare the column as DATETIME, or use a form of ``DqliteForm``.
+///
 /// Decoding returns exactly the date that was stored, except for fractions of a nanosecond. A `Date` can contain such
 /// fractions only within 97 days of 2001-01-01.
 extension Date: DqliteDecodable, DqliteEncodable {
     /// Encodes the date as TEXT in UTC. The statement fails if the year is not between 0 and 9999.
     public func encode(into bindings: inout DqliteBindings) {
         bindings.append(dateText: DateText.text(of: self.timeIntervalSinceReferenceDate))
-        bindings.noteLast(as: self.typedText)
+        bindings.noteLast(as: self.typedText(isPlain: true))
     }
 
     /// `JSONEncoder` computes the milliseconds in the same way.
-    var typedText: TypedText { .date(1000.0 * self.timeIntervalSince1970) }
+    func typedText(isPlain: Bool) -> TypedText { .date(1000.0 * self.timeIntervalSince1970, isPlain: isPlain) }
 
     /// Decodes TEXT that begins with `YYYY-MM-DD`. A space or `T` and a time may follow, as `HH:MM`, `HH:MM:SS`, or
     /// `HH:MM:SS.S…`. The time may end with `Z` or an offset from UTC, such as `+02:00`.

@@ -13,9 +13,10 @@
 /// Pass and decode the values as `DqliteStored<Satoshis>`. They are exact for up to 18 digits. A statement fails if its
 /// value has more decimal places than the form. For two places, prefer ``DqliteMoney``, whose type shows the unit.
 ///
-/// For any number of decimal places, store a plain `Decimal` in a TEXT column, and add the values in Swift. Text sorts
-/// 10 before 9, so declare the column as `TEXT COLLATE decimal`, and give all nodes this collation. Then `=`, `<`,
-/// ORDER BY, and indexes agree:
+/// For any number of decimal places, store ``DqliteForm/DecimalAsText`` in a TEXT column, and add the values in Swift.
+/// Text sorts 10 before 9, so declare the column as `TEXT COLLATE decimal`, and give all nodes this collation. Then
+/// `=`, `<`, ORDER BY, and indexes agree. The client cannot see the collation, so for `<`, use a generated function or
+/// ``DqliteCallOptions/sendsSQLUnchanged``:
 /// ```swift
 /// configuration.node.collations = [DqliteCollation("decimal", version: 1) { Decimal(string: $0) ?? 0 }]
 /// ```

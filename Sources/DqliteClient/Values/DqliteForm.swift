@@ -11,6 +11,16 @@ import NIOCore
 /// All dates are written in UTC, and their years must be between 0 and 9999 if they are text. Each text form decodes
 /// all text that `Date` decodes, and each UUID form decodes everything that `UUID` decodes.
 public enum DqliteForm {
+    /// The text of a plain `Date`, for an INTEGER or REAL column that already contains such text. A node refuses a
+    /// plain `Date` there.
+    public enum DateAsText: DqliteStoredForm {
+        public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
+            bindings.append(value, as: DateText.text(of: value.timeIntervalSinceReferenceDate))
+        }
+
+        public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Date { try cell.date() }
+    }
+
     /// `2026-11-22 09:30:00.250`, as in GRDB and SQLite's `strftime('%Y-%m-%d %H:%M:%f')`. Rounds to milliseconds.
     public enum DateMilliseconds: DqliteStoredForm {
         public static func encode(_ value: Date, into bindings: inout DqliteBindings) {
@@ -158,7 +168,7 @@ extension DqliteBindings {
     /// Appends the text of a date, which is `nil` if the year is out of range.
     fileprivate mutating func append(_ date: Date, as text: String?) {
         self.append(dateText: text)
-        self.noteLast(as: date.typedText)
+        self.noteLast(as: date.typedText(isPlain: false))
     }
 
     /// Appends a date as a number, which is `nil` if the date is out of range.

@@ -30,15 +30,18 @@ extension DqliteQuery {
         }
         var typed = [TypedText?](repeating: nil, count: values.count)
         for (index, type) in types where typed.indices.contains(index) { typed[index] = type }
-        var adapted: [DqliteValue] = []
-        adapted.reserveCapacity(adaptation.values.count)
+        var adapted = DqliteBindings()
         for (index, form) in adaptation.values {
             // The invalid placeholder `?0` has no value.
-            let exists = values.indices.contains(index)
-            adapted.append(exists ? try typed[index]?.text(as: form).map { .text($0) } ?? values[index] : .null)
+            guard values.indices.contains(index) else {
+                adapted.append(.null)
+                continue
+            }
+            let text: String? = try typed[index]?.text(as: form)
+            adapted.append(text.map { DqliteValue.text($0) } ?? values[index])
+            if text == nil, let type = typed[index], type.isMarkedAsDate { adapted.noteLast(as: type) }
         }
-        var query = DqliteQuery(
-            unsafeSQL: adaptation.sql, bindings: DqliteBindings(adapted), isReadOnly: self.isReadOnly)
+        var query = DqliteQuery(unsafeSQL: adaptation.sql, bindings: adapted, isReadOnly: self.isReadOnly)
         query.sendsSQLUnchanged = true
         return query
     }
@@ -48,7 +51,7 @@ extension Adaptation {
     /// Adapts SQL, or returns `nil` if it stays as it is.
     fileprivate static func make(for key: AdaptationCache.Key) throws(DqliteError) -> Adaptation? {
         let parameters = Dictionary(key.parameters.map { ($0.index, $0) }) { $1 }
-        let adapted = AdaptedSQL(key.sql, parameters: parameters.mapValues(\.type), adaptsOrder: true)
+        let adapted = AdaptedSQL(key.sql, parameters: parameters.mapValues(\.type), lacksSchema: true)
         // The request reports a wrong number of values.
         guard key.valueCount == adapted.valueCount else { return nil }
         if let problem = adapted.problem { throw DqliteError(.invalidQuery, reason: problem) }
@@ -132,7 +135,7 @@ extension DqliteForm {
             guard DecimalText(value.description)?.fitsIntoNumber != false else {
                 return bindings.appendInvalid(self.tooLong)
             }
-            bindings.append(value)
+            value.encode(into: &bindings)
         }
 
         public static func decode(from cell: DqliteCell) throws(DqliteDecodingError) -> Decimal {

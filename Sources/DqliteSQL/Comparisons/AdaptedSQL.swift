@@ -106,10 +106,10 @@ package struct AdaptedSQL {
 
     /// - Parameters:
     ///   - parameters: The meanings of some values, by index.
-    ///   - adaptsOrder: Whether to apply ``DecimalOrder``, for a caller that does not know the types of the columns.
-    package init(_ sql: String, parameters: [Int: SQLParameter], adaptsOrder: Bool = false) {
+    ///   - lacksSchema: Whether the caller does not know the types of the columns.
+    package init(_ sql: String, parameters: [Int: SQLParameter], lacksSchema: Bool = false) {
         let (tokens, valueCount) = SQLText.withBytes(of: sql, ExpressionToken.all)
-        var parser = ComparisonParser(tokens, parameters, adaptsOrder: adaptsOrder)
+        var parser = ComparisonParser(tokens, parameters, lacksSchema: lacksSchema)
         let pieces = parser.parse().pieces
         self.pieces = parser.rules.hasChanged ? pieces.flatMap(\.flattened) : nil
         self.problem = parser.rules.problem

@@ -27,7 +27,6 @@ struct ComparisonParser {
             all and as between by collate delete distinct else escape except in insert intersect into is isnull join \
             notnull or then union update using when with
             """))
-    private static let orderWords: Set<String> = words("asc desc nulls first last")
     /// The functions whose result is one of their arguments, or a part of one.
     private static let selectingFunctions = words("coalesce ifnull iif json_each")
     static let numericFunctions = words(
@@ -46,15 +45,14 @@ struct ComparisonParser {
     private var depth = 0
     /// The names that the SQL gives to computed values. A column may have the same name.
     private var aliases: [String: SQLValueKind] = [:]
+    /// Those among the names that a common table gives to a bare column.
+    private var renamed: Set<String> = []
     /// The names for the columns of the common table whose query is next.
     private var columnNames: [String]?
-    private(set) var rules = ComparisonRules()
-    private let adaptsOrder: Bool
-    /// The comparisons of the innermost query so far.
-    private var order = DecimalOrder()
+    private(set) var rules: ComparisonRules
 
-    init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter], adaptsOrder: Bool) {
-        self.adaptsOrder = adaptsOrder
+    init(_ tokens: [ExpressionToken], _ types: [Int: SQLParameter], lacksSchema: Bool) {
+        self.rules = ComparisonRules(lacksSchema: lacksSchema)
         self.tokens = tokens
         self.types = types
         self.tables = JSONTables(tokens, isName: Self.isName)
@@ -67,8 +65,7 @@ struct ComparisonParser {
         guard self.aliases.count > known else { return result }
         // A name can occur before its definition.
         self.position = 0
-        self.rules = ComparisonRules()
-        self.order = DecimalOrder()
+        self.rules = ComparisonRules(lacksSchema: self.rules.lacksSchema)
         return self.contents(isNested: false).whole
     }
 
@@ -118,6 +115,7 @@ struct ComparisonParser {
         let names = self.columnNames.take() ?? []
         var group = self.contents(isNested: true)
         for (name, column) in zip(names, group.columns) where column.kind == .json { self.aliases[name] = .json }
+        for (name, column) in zip(names, group.columns) where column.kind == .column { self.renamed.insert(name) }
         whole.append(group.whole, isResult: true)
         self.take(")", into: &whole)
         group.whole = whole
@@ -138,15 +136,10 @@ struct ComparisonParser {
         var (group, clause) = (Group(), "")
         // The separator before the next item, if that is a result column.
         var separator: String?
-        let outerOrder: DecimalOrder = self.order
-        // The ORDER BY of a compound query can only name its result columns.
-        var maySort: Bool = self.adaptsOrder
-        defer { if group.isQuery { self.order = outerOrder } }
         while self.token != nil, !isNested || self.peek() != ")" {
             let (start, key) = (self.position, self.peek())
-            var item = self.expression()
+            let item = self.expression()
             guard self.position == start else {
-                if clause == "order", maySort, group.isQuery || !isNested { item = self.term(item, from: start) }
                 group.whole.append(item, isResult: !group.isQuery || separator == "select" || item.name == "json_each")
                 if separator.take() != nil { group.columns.append(item) }
                 if isNested { group.items.append(item) }
@@ -164,9 +157,6 @@ struct ComparisonParser {
                 separator = clause == "select" && (key == "select" || key == ",") ? key : nil
             }
             if key == "union" { group.isCompound = true }
-            if key == "select" || key == ";" { self.order = DecimalOrder() }
-            if key == "join" || key == "," && clause == "from" { self.order.hasJoin = true }
-            if ["union", "intersect", "except", ";"].contains(key) { maySort = self.adaptsOrder && key == ";" }
             if clause == "set", key == "set" || key == "," {
                 // This `=` is an assignment.
                 group.whole.append(self.operand())
@@ -176,19 +166,10 @@ struct ComparisonParser {
         return group
     }
 
-    /// Returns a term of ORDER BY that sorts a column with decimals by number, and any other item unchanged.
-    private func term(_ item: SQLExpression, from start: Int) -> SQLExpression {
-        // A plain name has one piece. After COLLATE or `+`, the program has chosen the order.
-        guard item.pieces.count == 1, ["by", ","].contains(self.tokens[start - 1].key) else { return item }
-        let modifiers: [String] = (0..<3).map(self.peek).prefix { Self.orderWords.contains($0) }
-        return self.order.terms(for: item, modifiers: modifiers) ?? item
-    }
-
     private mutating func noteAlias(of item: SQLExpression) {
         let index = self.position + (self.peek() == "as" ? 1 : 0)
         guard index > self.position || self.isAtName, index < self.tokens.count else { return }
         let name = self.tokens[index].key
-        self.order.aliases.insert(name)
         guard ![.column, .settled, .cast].contains(item.kind) else { return }
         if self.aliases[name] != .json { self.aliases[name] = item.kind == .json ? .json : .unknown }
     }
@@ -230,7 +211,6 @@ struct ComparisonParser {
             }
             let (operation, sign) = (self.peek(), self.take())
             let right = operation == "collate" ? self.take() : self.expression(above: precedence)
-            if precedence == 5 { self.order.note(left, right) }
             if precedence == 5, let changed = self.rules.order(left, operation, right) {
                 left = changed
                 continue
@@ -262,7 +242,6 @@ struct ComparisonParser {
             guard self.take("and", into: &whole) else { return whole }
             let upper = self.expression(above: 4)
             whole.append(upper)
-            for bound in [lower, upper] { self.order.note(left, bound) }
             return self.rules.between(left, lower, upper, isNegated: isNegated) ?? whole
         case "in":
             guard self.peek() == "(" else { return whole }
@@ -303,7 +282,6 @@ struct ComparisonParser {
             whole.append(operand, isResult: token.key == "+")
             whole.kind = token.key != "+" ? .number : operand.kind == .column ? .unknown : operand.kind
             (whole.isSimple, whole.name) = token.key == "+" ? (operand.isSimple, operand.name) : (false, nil)
-            whole.table = operand.table
             return whole
         case (_, "("):
             var group = self.group()
@@ -312,7 +290,7 @@ struct ComparisonParser {
                 group.whole.kind = group.items[0].kind
                 group.whole.isSimple = group.items[0].isSimple
                 group.whole.name = group.items[0].name
-                group.whole.table = group.items[0].table
+                group.whole.isBareColumn = group.items[0].isBareColumn
             } else {
                 group.whole.become(.settled)
                 group.whole.items = group.items
@@ -337,7 +315,7 @@ struct ComparisonParser {
         whole.kind = self.aliases[name.key] ?? .column
         whole.isSimple = true
         whole.name = name.key
-        whole.table = parts.last?.key
+        whole.isBareColumn = whole.kind == .column || self.renamed.contains(name.key)
         guard name.key == "value", let index = self.tables.source(at: self.position - 1, qualifier: parts.last?.key),
             let type = self.types[index], type.shape == .array, type.meaning != .day
         else { return whole }

@@ -7,6 +7,8 @@ struct ComparisonRules {
     /// The maximum size of an operand. Rules repeat their operands, so nested comparisons grow exponentially.
     private static let maximumPieces = 200_000
 
+    /// Whether the types of the columns are unknown. The generator knows them, and checks their order itself.
+    let lacksSchema: Bool
     /// Why the statement cannot be right, or `nil` if it can.
     private(set) var problem: String?
     private(set) var hasChanged = false
@@ -14,6 +16,8 @@ struct ComparisonRules {
     private(set) var adapted: Set<Int> = []
     private(set) var orderedWithText: Set<Int> = []
     private(set) var orderedAsText: Set<Int> = []
+
+    init(lacksSchema: Bool) { self.lacksSchema = lacksSchema }
 
     mutating func reject(_ reason: String) { self.problem = self.problem ?? reason }
 
@@ -115,6 +119,13 @@ struct ComparisonRules {
         let kind = parameter.type.meets ?? left.kind
         guard kind != .settled, parameter.type.shape == .value else { return nil }
         switch parameter.type.meaning {
+        case .decimal where self.lacksSchema && left.isBareColumn:
+            // By number, the comparison would disagree with ORDER BY, and pages would miss rows.
+            self.reject(
+                "a Decimal cannot be less or greater than a bare column, which SQLite may sort as text; use "
+                    + "DqliteMoney, or write CAST(… AS NUMERIC) around the column, also in ORDER BY; if the column is "
+                    + "numeric, write it around the parameter")
+            return nil
         case .decimal:
             guard let number = self.cast(right, toMatch: left) else { return nil }
             let isExact = left.isSimple && right.isSimple && kind != .number
@@ -264,6 +275,7 @@ struct ComparisonRules {
             }
             var x = arguments[1 - index]
             x.kind = .unknown
+            x.isBareColumn = false
             guard let wins = self.order(x, function == "min" ? "<" : ">", argument),
                 let number = self.cast(argument, toMatch: SQLExpression())
             else { return nil }

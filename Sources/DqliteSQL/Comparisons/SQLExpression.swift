@@ -27,8 +27,8 @@ struct SQLExpression: ExpressibleByStringInterpolation {
     var isSimple = false
     /// The name in lowercase, without its table, if the expression is one.
     var name: String?
-    /// The table before the name in lowercase, if it has one.
-    var table: String?
+    /// Whether the expression is the name of a column whose values the statement has not computed.
+    var isBareColumn = false
     var parameters: [Parameter] = []
     /// The elements of arrays that can be the value of the whole expression, with the SQL for their stored forms.
     var elements: [(piece: Int, array: Int, stored: Piece)] = []
@@ -60,6 +60,7 @@ struct SQLExpression: ExpressibleByStringInterpolation {
         self.kind = kind
         self.isSimple = isSimple
         self.name = nil
+        self.isBareColumn = false
         self.parameters = []
         self.elements = []
         self.items = []

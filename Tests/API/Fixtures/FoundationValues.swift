@@ -16,7 +16,7 @@ func copy(_ cell: DqliteCell, to bindings: inout DqliteBindings) throws {
 extension Decimal {
     init(cents cell: DqliteCell) throws { self = Decimal(try cell.decode(Int.self)) / 100 }
 
-    func bindNegated(to bindings: inout DqliteBindings) { bindings.append(-self) }
+    func bindNegated(to bindings: inout DqliteBindings) { (-self).encode(into: &bindings) }
 
     enum Cents: DqliteStoredForm {
         static func encode(_ value: Decimal, into bindings: inout DqliteBindings) {

@@ -34,62 +34,53 @@ struct SilentMistakeTests {
         }
     }
 
-    private static let amounts = [
-        "100", "9.5", "25", "-3", "-20", "0", "0.05", "99.99999999999999999999", "100.00000000000000000001",
-        "-3.00000000000000000001", "-2.99999999999999999999",
-    ].compactMap { Decimal(string: $0) }
+    private typealias Amount = DqliteStored<DqliteForm.DecimalAsText>
+
+    private static let amounts: [Decimal] = [100, 9.5, 25, -3, 1200, 0, 3]
 
     private func withAmounts(_ body: (DqliteClient) async throws -> Void) async throws {
         try await Route.ownNode.with { client, _ async throws in
             try await client.execute("CREATE TABLE sale (id INTEGER PRIMARY KEY, amount TEXT)")
-            for amount in Self.amounts { try await client.execute("INSERT INTO sale (amount) VALUES (\(amount))") }
+            try await client.execute("INSERT INTO sale (amount) \(rows: Self.amounts.map { Amount($0) })")
             try await body(client)
         }
     }
 
     @Test func pagesOfDecimalsSkipNoRow() async throws {
         try await self.withAmounts { client in
-            func pages(from start: Decimal, _ page: (Decimal) -> DqliteQuery) async throws -> [Decimal] {
-                var found: [Decimal] = []
-                while let next = try await client.values(page(found.last ?? start), as: Decimal.self).collect().first {
-                    found.append(next)
-                }
-                return found
+            var found: [Decimal] = []
+            while true {
+                let page: DqliteQuery = """
+                    SELECT amount FROM sale WHERE CAST(amount AS NUMERIC) > \(Amount(found.last ?? -1000))
+                    ORDER BY CAST(amount AS NUMERIC) LIMIT 2
+                    """
+                let rows = try await client.values(page, as: Decimal.self).collect()
+                if rows.isEmpty { break }
+                found += rows
             }
-            let rising = try await pages(from: -1000) {
-                "SELECT amount FROM sale WHERE amount > \($0) ORDER BY amount LIMIT 1"
-            }
-            #expect(rising == Self.amounts.sorted())
-            let falling = try await pages(from: 1000) {
-                "SELECT amount FROM sale s WHERE (\($0) > s.amount) ORDER BY \"amount\" DESC NULLS LAST, id LIMIT 1"
-            }
-            #expect(falling == Self.amounts.sorted(by: >))
-            let between = try await client.values(
-                "SELECT amount FROM sale WHERE amount BETWEEN \(Decimal(9)) AND \(Decimal(30)) ORDER BY amount",
-                as: Decimal.self)
-            #expect(try await between.collect() == [9.5, 25])
+            #expect(found == Self.amounts.sorted())
         }
     }
 
-    /// Each statement has a true comparison with a decimal, and sorts by something else.
-    @Test(arguments: [
-        ("SELECT -id AS amount FROM sale WHERE amount >", "ORDER BY amount"),
-        ("SELECT 'x' || id amount FROM sale WHERE amount >", "ORDER BY amount"),
-        ("SELECT b.id FROM sale a JOIN sale b USING (id) WHERE a.amount >", "ORDER BY b.amount"),
-        ("SELECT b.* FROM sale a, sale b WHERE a.id = b.id AND a.amount >", "ORDER BY amount"),
-        ("SELECT id FROM sale WHERE id IN (SELECT id FROM sale WHERE amount >", ") ORDER BY amount"),
-        ("SELECT id FROM sale WHERE amount >", "ORDER BY amount COLLATE BINARY"),
-        ("SELECT id FROM sale WHERE amount >", "AND (amount, id) > ('', 0) ORDER BY amount, id"),
-        ("SELECT amount FROM sale WHERE 0 UNION SELECT amount FROM sale WHERE amount >", "ORDER BY amount"),
-    ])
-    func otherOrdersStayAsTheyAre(start: String, end: String) async throws {
-        try await self.withAmounts { client in
-            func rows(_ query: DqliteQuery) async throws -> [DqliteValue] {
-                try await client.query(query).collect().map { try $0[0].decode(DqliteValue.self) }
+    /// The first page of such a list has no bound, so it would be sorted as text.
+    @Test func decimalIsNoBoundForABareColumn() async throws {
+        try await self.withAmounts { client async throws in
+            let limit = Amount(20)
+            let queries: [DqliteQuery] = [
+                "SELECT id FROM sale WHERE amount > \(limit) ORDER BY amount",
+                "SELECT id FROM sale s WHERE \(limit) >= (s.amount)",
+                "SELECT id FROM sale WHERE amount NOT BETWEEN 1 AND \(limit)",
+                "SELECT id FROM sale WHERE amount < coalesce(\(Optional(limit)), 0)",
+                "WITH s (id, a) AS (SELECT id, amount FROM sale) SELECT id FROM s WHERE a > \(limit) ORDER BY a",
+            ]
+            for query in queries {
+                let error = await #expect(throws: DqliteError.self, "\(query.sql)") { try await client.query(query) }
+                #expect(error?.code == .invalidQuery && "\(error as Any)".contains("DqliteMoney"))
             }
-            let expected = try await rows("\(unescaped: start) '' \(unescaped: end)")
-            #expect(expected.count == Self.amounts.count)
-            #expect(try await rows("\(unescaped: start) \(Decimal(-1000)) \(unescaped: end)") == expected)
+            let computed: DqliteQuery = """
+                SELECT sum(amount) AS total FROM sale GROUP BY id HAVING total > \(limit) ORDER BY total
+                """
+            #expect(try await client.values(computed, as: Double.self).collect() == [25, 100, 1200])
         }
     }
 
