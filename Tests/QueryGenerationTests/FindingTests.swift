@@ -125,6 +125,20 @@ import Testing
         #expect(messages.map { $0.contains("error:") && $0.contains("AUTOINCREMENT") } == (isUsedTwice ? [true] : []))
     }
 
+    @Test(
+        arguments: [
+            ("INTEGER", "Date", nil), ("DOUBLE", "DqliteDay", nil), ("DATETIME", "Date", "append(at)"),
+            ("INTEGER", "Date standard", "DateAsText>(at)"), ("TEXT", "Decimal", "DecimalAsText>(at)"),
+        ] as [(String, String, String?)])
+    func textInAColumnForNumbersNeedsItsForm(declared: String, type: String, code: String?) throws {
+        let project = try MigrationProject([
+            "1_a.sql": "CREATE TABLE t (at \(declared) NOT NULL);", "/queries.conf": "column: t.at \(type)",
+            "/Queries/a.sql": "-- name: add :exec\nINSERT INTO t VALUES (:at);",
+        ])
+        #expect(try project.messages().map { $0.contains("nodes refuse") } == (code == nil ? [true] : []))
+        if let code { #expect("\(try project.generate().files)".contains(code)) }
+    }
+
     /// With seconds in the column, a date in the standard form would delete all rows.
     @Test(arguments: [
         ("type: DATETME Date unix-seconds", "", true), ("type: TIMESTAMP Date unix-seconds", "", true),

@@ -137,7 +137,8 @@ struct FunctionCode {
                 }
             case .list(let index):
                 let parameter = self.function.parameters[index]
-                let conversion = parameter.type.form == nil ? "" : ".map { \(parameter.type.wrapping("$0")) }"
+                let conversion =
+                    parameter.type.parameterWrapper == nil ? "" : ".map { \(parameter.type.wrapping("$0")) }"
                 file.line("\(query).append(list: \(SwiftName.escaped(parameter.name))\(conversion))")
             case .rows(let group, let parameters, let ifEmpty):
                 let arguments = "\(SwiftFile.quoted(group)), ifEmpty: \(SwiftFile.quoted(ifEmpty))"

@@ -4,6 +4,8 @@ struct ValueType: Hashable {
     var name: String
     var isOptional: Bool
     var form: StoredForm?
+    /// Whether this is a parameter with the explicit type `Date standard`, which may be text in a column for numbers.
+    var isDateAsText = false
 
     init(_ type: SwiftType, isOptional: Bool) {
         self.name = type.name
@@ -23,9 +25,17 @@ struct ValueType: Hashable {
     /// The type to decode, or `nil` if it is the type itself.
     var wrapper: String? { self.form?.wrapper(of: self.name).map { $0 + self.suffix } }
 
+    /// The type to bind, or `nil` if it is the type itself.
+    var parameterWrapper: String? {
+        if let form = self.form { return form.wrapper(of: self.name) }
+        if self.isDateAsText { return "DqliteStored<DqliteForm.DateAsText>" }
+        let isDecimal = ["Decimal", "Foundation.Decimal"].contains(self.name)
+        return isDecimal ? "DqliteStored<DqliteForm.DecimalAsText>" : nil
+    }
+
     /// Returns an expression that binds a value in its stored form.
     func wrapping(_ value: String) -> String {
-        guard let wrapper = self.form?.wrapper(of: self.name) else { return value }
+        guard let wrapper = self.parameterWrapper else { return value }
         return self.isOptional ? "\(value).map(\(wrapper).init(_:))" : "\(wrapper)(\(value))"
     }
 

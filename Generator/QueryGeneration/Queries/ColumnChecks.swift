@@ -74,6 +74,16 @@ final class ColumnChecks {
             return "has the type \(column.declaredType), which suggests whole units, but a stored 20.00 is read as 20 "
                 + "cents; convert the amounts to cents in a column that is declared as INTEGER"
         }
+        // Only the affinities INTEGER and REAL are for numbers. DATETIME has NUMERIC.
+        if ["Date", "DqliteDay"].contains(type.name), type.form == nil, column.type.name == type.name,
+            self.otherDefault(column, type) == nil,
+            ["INT", "REAL", "FLOA", "DOUB"].contains(where: { column.declaredType.uppercased().contains($0) }),
+            self.stored("1", in: column)?.classes != .text
+        {
+            return "has the type \(column.declaredType), but a \(type.name) is text, which nodes refuse there; "
+                + self.setting(column, "Date unix-seconds") + " after converting any text in the column, or the form "
+                + (type.name == "Date" ? "standard" : "day") + " to keep text"
+        }
         guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
         else { return nil }
         return "has the type \(column.declaredType), so SQLite stores the form \(form.rawValue) as text; declare it as "

@@ -27,6 +27,7 @@ struct QueryFunction: Sendable {
         init(name: String, _ type: SwiftType, isOptional: Bool, kind: Kind, position: Int) {
             self.name = name
             self.type = ValueType(type, isOptional: isOptional)
+            self.type.isDateAsText = type.name == "Date" && type.form == .standard
             self.kind = kind
             self.position = position
         }
