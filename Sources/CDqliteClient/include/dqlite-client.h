@@ -45,7 +45,7 @@ extern "C" {
 #endif
 
 // The version of this header.
-#define DQLITE_CLIENT_VERSION "0.10.0"
+#define DQLITE_CLIENT_VERSION "0.11.0-dev"
 // Returns the version of the library, in the same form.
 DQLITE_CLIENT_API const char *dqlite_client_version(void);
 

@@ -1,4 +1,4 @@
 enum Release {
     /// The version of this package. Scripts read this line.
-    static let programVersion = "0.10.0"
+    static let programVersion = "0.11.0-dev"
 }

@@ -1,4 +1,4 @@
-"""Changes the version of SQLite under indexes whose keys depend on it, also with release 0.9.0. See test-rollout."""
+"""Changes the version of SQLite under indexes whose keys depend on it, also with the last release. See test-rollout."""
 
 import subprocess
 import sys
@@ -77,16 +77,12 @@ def run(cluster: Cluster, program: Path, released: Path) -> None:
         cluster.start(node, released, is_newer=False, waits=False)
     wait_until(lambda: cluster.dqlite("status").returncode == 0)
     cluster.sql(SCHEMA + FILL + "; INSERT INTO measure VALUES (1.005), (1.0)")
-    cluster.start(first, released, is_newer=True)
-    cluster.lead(first)
-    stale = cluster.stale_indexes()
-    assert stale, "the two versions of SQLite compute the same keys, so this test shows nothing"
-    print(f"Release 0.9.0 gives wrong results from these indexes: {', '.join(stale)}.")
 
     cluster.start(first, program, is_newer=True)
     cluster.lead(first)
-    cluster.check_indexes("without a record")
-    assert rebuilt(first) and not any("unchanged" in line for line in rebuilt(first)), rebuilt(first)
+    cluster.check_indexes("after an upgrade")
+    assert rebuilt(first), "the two versions of SQLite compute the same keys, so this test shows nothing"
+    assert not any("unchanged" in line for line in rebuilt(first)), rebuilt(first)
     refusal = cluster.dqlite("sql", "shop", "INSERT INTO measure VALUES (1.005)").stderr
     assert 'the index "rounded" is UNIQUE' in refusal, refusal
     cluster.sql(
@@ -99,7 +95,7 @@ def run(cluster: Cluster, program: Path, released: Path) -> None:
     cluster.lead(second)
     cluster.sql(FILL)
     cluster.lead(first)
-    cluster.check_indexes("after release 0.9.0 has written")
+    cluster.check_indexes("after the last release has written")
 
     cluster.start(second, program, is_newer=False)
     for node in (second, first):
