@@ -92,8 +92,8 @@ import Testing
             self.warnings("\(select) WHERE (:owner IS NULL OR owner = :owner) ORDER BY \(Self.choice) LIMIT 20")
                 == ["with sort = 'due' and only the filter owner, this statement sorts without an index"])
         #expect(
-            self.warnings("\(select) WHERE name = :name ORDER BY \(Self.choice)")
-                == ["with sort = 'new' or sort = 'due', this statement sorts without an index"])
+            self.warnings("\(select) WHERE name = :name ORDER BY \(Self.choice) LIMIT 20")
+                == ["new", "due"].map { "with sort = '\($0)', this statement sorts without an index" })
         let directions = ["due", "note"].map {
             "CASE WHEN :sort = '\($0)' AND :up THEN \($0) END, CASE WHEN :sort = '\($0)' AND NOT :up THEN due END DESC"
         }

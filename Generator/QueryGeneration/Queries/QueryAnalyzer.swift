@@ -89,7 +89,7 @@ struct QueryAnalyzer {
                 function.parts.isEmpty
                 ? function.pieces : OptionalFilters.pieces(of: function.parts, isSet: choice.parts.contains)
             let plan = try inference.located(query) { () throws(SQLError) in
-                try QueryPlan(forms.sentText(of: pieces), sql: query.sql, in: self.indexed.database, self.schema)
+                try QueryPlan(forms.sentText(of: pieces), sql: query.sql, in: self.indexed, self.settings)
             }
             guard let (offset, message) = plan.warning, plan.sorts || !choice.isUnfiltered else { continue }
             let names: [String] = choice.filter.map { [$0] } ?? []

@@ -2,12 +2,12 @@
 struct QueryPlan {
     /// A warning that the statement may be slow, with its offset, or `nil` if the plan has no problem.
     private(set) var warning: (offset: Int, message: String)?
-    /// Whether the statement sorts for ORDER BY without an index.
+    /// Whether the statement sorts for ORDER BY, although an index could save that.
     private(set) var sorts = false
 
-    init(_ text: String, sql: SQLText, in database: Database, _ schema: Schema) throws(SQLError) {
-        var steps: [String] = []
-        try database.rows("EXPLAIN QUERY PLAN " + text) { steps.append($0.text(3)) }
+    init(_ text: String, sql: SQLText, in catalog: Catalog, _ settings: Configuration?) throws(SQLError) {
+        let (database, schema): (Database, Schema) = (catalog.database, catalog.schema)
+        let steps: [String] = try Self.steps(of: text, in: database)
         var problems: [(offset: Int, text: String)] = []
         for step in steps {
             let words = step.split(separator: " ")
@@ -17,10 +17,15 @@ struct QueryPlan {
                 let (table, offset) = Self.table(String(words[1]), sql, schema)
             {
                 problems.append((offset, "builds an index of \(table) each time"))
-            } else if let clause = step.text(after: "USE TEMP B-TREE FOR ") {
-                problems.append((Self.offset(of: clause, sql), "sorts without an index"))
-                if clause.contains("ORDER BY") { self.sorts = true }
             }
+        }
+        var remedy = "add an index"
+        // A search finds only the rows that the caller wants, and sorting them costs little, unless LIMIT drops most.
+        if let index = SortingIndex(text, steps: steps, needsLimit: problems.isEmpty, in: catalog, settings) {
+            if problems.isEmpty { remedy += " on " + index.definition }
+            let order: Int = sql.tokens.indices.last { sql.isWord($0, "ORDER") } ?? 0
+            problems.append((sql.offset(order), "sorts without an index"))
+            self.sorts = true
         }
         guard let first = problems.first else { return }
         if steps.count == 1, problems.count == 1, try Self.readsOnlyFirstRows(text, sql, database) { return }
@@ -28,9 +33,15 @@ struct QueryPlan {
         for problem in problems where !texts.contains(problem.text) { texts.append(problem.text) }
         self.warning = (
             first.offset,
-            "this statement \(texts.joined(separator: ", and ")); add an index, or write \"-- scan: ok\" if it is "
+            "this statement \(texts.joined(separator: ", and ")); \(remedy), or write \"-- scan: ok\" if it is "
                 + "intended. Plan: " + steps.joined(separator: "; ")
         )
+    }
+
+    static func steps(of text: String, in database: Database) throws(SQLError) -> [String] {
+        var steps: [String] = []
+        try database.rows("EXPLAIN QUERY PLAN " + text) { steps.append($0.text(3)) }
+        return steps
     }
 
     /// Returns `true` if a LIMIT clause ends the scan after the first rows. Returns `false` if there is a WHERE clause,
@@ -53,7 +64,7 @@ struct QueryPlan {
 
     /// Returns the table to which a name or an alias refers, and its offset. Returns `nil` for a subquery or a virtual
     /// table.
-    private static func table(_ name: String, _ sql: SQLText, _ schema: Schema) -> (String, Int)? {
+    static func table(_ name: String, _ sql: SQLText, _ schema: Schema) -> (String, Int)? {
         let lowercased = name.lowercased()
         for index in sql.tokens.indices where sql.name(index)?.lowercased() == lowercased {
             // The alias follows the table, with or without AS.
@@ -64,18 +75,5 @@ struct QueryPlan {
         }
         guard let table = schema.table(name), !table.isVirtual else { return nil }
         return (table.name, sql.offset(sql.firstName(name) ?? 0))
-    }
-
-    private static func offset(of clause: String, _ sql: SQLText) -> Int {
-        let keyword: StaticString =
-            clause.contains("ORDER BY") ? "ORDER" : clause.contains("GROUP BY") ? "GROUP" : "DISTINCT"
-        return sql.offset(sql.tokens.indices.last { sql.isWord($0, keyword) } ?? 0)
-    }
-}
-
-extension String {
-    /// Returns the text after a prefix, or `nil` if the text does not start with the prefix.
-    fileprivate func text(after prefix: String) -> String? {
-        self.hasPrefix(prefix) ? String(self.dropFirst(prefix.count)) : nil
     }
 }

@@ -1,2 +1,2 @@
 -- name: warningSort :many
-SELECT title FROM book WHERE author = :author ORDER BY title;
+SELECT title FROM book WHERE author = :author ORDER BY title LIMIT 10;

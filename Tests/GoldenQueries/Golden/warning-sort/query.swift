@@ -12,7 +12,7 @@ nonisolated extension DqliteQueryable {
     ) async throws -> DqliteDecodedRowSequence<String> {
         var query = DqliteQuery(
             unsafeSQL: """
-                SELECT title FROM book WHERE author = :author ORDER BY title
+                SELECT title FROM book WHERE author = :author ORDER BY title LIMIT 10
                 """, isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
@@ -27,7 +27,7 @@ nonisolated extension DqliteBatch {
     ) -> DqliteBatchStatement<[String]> {
         var query = DqliteQuery(
             unsafeSQL: """
-                SELECT title FROM book WHERE author = :author ORDER BY title
+                SELECT title FROM book WHERE author = :author ORDER BY title LIMIT 10
                 """, isReadOnly: true)
         query.bindings.append(author)
         query.sendsSQLUnchanged = true
