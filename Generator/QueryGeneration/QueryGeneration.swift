@@ -69,6 +69,7 @@ package struct QueryGeneration: Sendable {
             let enums = try schema.apply(settings, database, &self.log)
             schema.checkGeneratedAmounts(settings, database, &self.log)
             schema.checkCalls(settings, database, &self.log)
+            schema.failures.report(in: settings, &self.log)
             guard !self.log.hasMistakes else { return }
             self.columns = schema.columns
             let analyzer = try QueryAnalyzer(database: database, schema: schema, settings)
@@ -143,9 +144,14 @@ package struct QueryGeneration: Sendable {
                     functions.append(function)
                     queries.append(query)
                     children.add(function, of: query, flow)
+                    analyzer.schema.failures.report(for: function, of: query, analyzer.schema, &self.log)
                     self.statements.append(function)
                 } catch {
-                    self.log.error(file, error.offset, error.message)
+                    // A failed analysis can be the cause of the mistake.
+                    let cause: String? = analyzer.schema.failures.take().first.map {
+                        "; the generator also cannot analyze this statement, because " + $0.reason
+                    }
+                    self.log.error(file, error.offset, error.message + (cause ?? ""))
                 }
             }
             outputs.append((file, functions))

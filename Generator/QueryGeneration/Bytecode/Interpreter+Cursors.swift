@@ -50,7 +50,7 @@ extension Interpreter {
         case .rewind, .seekGE, .seekGT, .seekLE, .seekLT, .seekRowid, .notExists, .found, .notFound, .noConflict:
             self.useKey(instruction, position, state)
             self.positioned(instruction, position, &state)
-        default: self.hasFailed = true
+        default: self.failure = "it does not know SQLite's instruction " + instruction.p4
         }
         return position + 1
     }
@@ -60,10 +60,12 @@ extension Interpreter {
     /// Discards everything that is known about a cursor's row, because the cursor moves.
     func move(_ cursor: Int, _ state: inout MachineState) {
         state.cursors[cursor] = Cursor()
-        let sources = Int32(cursor + 1) << 16..<Int32(cursor + 2) << 16
-        state.facts.removeAll { sources.contains($0.source) }
-        for register in state.registers.indices where sources.contains(state.registers[register].source) {
-            state.registers[register].source = 0
+        let owner = Int32(cursor + 1)
+        state.facts.removeAll { $0.source >> 16 == owner }
+        var register: Int = state.registers.count
+        while register > 0 {
+            register -= 1
+            if state.registers[register].source >> 16 == owner { state.registers[register].source = 0 }
         }
     }
 

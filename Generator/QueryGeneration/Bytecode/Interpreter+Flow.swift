@@ -1,11 +1,9 @@
 /// Records the ``DataFlow`` of a statement.
 extension Interpreter {
-    /// Runs the program instead of ``run()``. Returns `nil` if the analysis does not support it.
+    /// Runs the program instead of ``run()``. Returns `nil` if the analysis fails.
     func trace() -> DataFlow? {
         let flow = DataFlow(self.program)
         self.flow = flow
-        // Each new source of a value makes its loop run again.
-        self.remainingSteps *= 4
         guard self.run() else { return nil }
         flow.results = self.columns.map { Value(classes: $0.classes, sources: $0.sources) }
         flow.comparisons = self.comparisons.sorted { $0.key < $1.key }.map { place, operands in

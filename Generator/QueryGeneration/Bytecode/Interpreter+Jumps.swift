@@ -21,8 +21,10 @@ extension Interpreter {
             return self.runSubroutine(instruction, position, &state)
         case .once:
             let flag = self.flagOfInstruction[position]!
-            if state.flags[flag] == 1 { return p2 }
+            let hasRun: Int32 = state.flags[flag]
             state.flags[flag] = 1
+            if hasRun == 1 { return p2 }
+            if hasRun != 0 { self.enter(p2, state) }
         case .if, .ifNot, .ifPos: return self.runCondition(instruction, position, &state)
         case .ifNotZero, .decrJumpZero:
             self.write(p1, Value(classes: .integer, origin: .unknown), &state)
@@ -75,17 +77,24 @@ extension Interpreter {
         case .initCoroutine:
             self.write(register, integer, flag: instruction.p3 - 1, &state)
             return instruction.p2 == 0 ? position + 1 : instruction.p2
-        case .return where address == MachineState.Flag.null: return position + 1
-        case _ where address < 0: self.hasFailed = true
-        case .return:
+        default: break
+        }
+        for address in self.values(of: address) {
+            var (next, target): (MachineState, Int) = (state, Int(address) + 1)
+            switch instruction.opcode {
+            case .return where address == MachineState.Flag.null: target = position + 1
+            case _ where address < 0 || address >= self.program.count:
+                self.failure = "it cannot follow a subroutine of SQLite's program"
+                return nil
             // The return address is no longer needed. Forget it, so that the paths of different callers can be merged.
-            self.write(register, integer, &state)
-            return Int(address) + 1
-        case .yield:
-            self.write(register, integer, flag: position, &state)
-            return Int(address) + 1
-        // The coroutine ends. The program continues at the address in P2 of the caller's Yield.
-        default: return Int(address) < self.program.count ? self.program[Int(address)].p2 : nil
+            case .return: self.write(register, integer, flag: Int(MachineState.Flag.unwritten), &next)
+            case .yield: self.write(register, integer, flag: position, &next)
+            default:
+                // The coroutine ends, also for each later Yield. The program continues at P2 of the caller's Yield.
+                self.write(register, integer, flag: position - 1, &next)
+                target = self.program[Int(address)].p2
+            }
+            self.enter(target, next)
         }
         return nil
     }
@@ -94,12 +103,12 @@ extension Interpreter {
         let (register, target) = (instruction.p1, instruction.p2)
         let flag = state.flags[self.flagOfRegister[register]!]
         if instruction.opcode == .ifPos {
-            if flag > MachineState.Flag.skip, instruction.p3 == 0 { return flag > 0 ? target : position + 1 }
+            if flag > MachineState.Flag.firstSet, instruction.p3 == 0 { return flag > 0 ? target : position + 1 }
             if instruction.p3 != 0 { self.write(register, Value(classes: .integer, origin: .unknown), &state) }
             self.enter(target, state)
             return position + 1
         }
-        if flag > MachineState.Flag.skip {
+        if flag > MachineState.Flag.firstSet {
             return (flag != 0) == (instruction.opcode == .if) ? target : position + 1
         }
         self.use(state, register, at: position, Use(strength: .expression, classes: .integer, isCondition: true))

@@ -56,7 +56,7 @@ extension Interpreter {
         switch instruction.opcode {
         case .integer:
             let value = Value(classes: .integer, isNonZero: p1 != 0, origin: .unknown)
-            self.write(p2, value, flag: p1, &state)
+            self.write(p2, value, flag: max(p1, -1), &state)
         case .int64, .real:
             let isNonZero = instruction.p4.contains { $0 >= "1" && $0 <= "9" }
             let classes: StorageClasses = instruction.opcode == .real ? .real : .integer
@@ -68,6 +68,7 @@ extension Interpreter {
             self.write(p2, Value(classes: .text, isNeverNumber: isDate, origin: .unknown), &state)
         case .blob: self.write(p2, Value(classes: .blob, origin: .unknown), &state)
         case .writesAny: self.write(p2, Value(classes: .any, origin: .unknown), &state)
+        case .offset: self.write(p3, Value(classes: .integer | .null, origin: .unknown), &state)
         case .null, .beginSubrtn:
             for register in p2...max(p2, p3) {
                 self.write(register, .null, flag: Int(MachineState.Flag.null), &state)

@@ -3,7 +3,7 @@
 /// The interpreter runs each instruction for all states in which the program can reach it, until no new state appears.
 /// Where two paths meet, it keeps only the knowledge that both share. Paths stay separate if they have different
 /// constants in a register that determines jumps, such as the flag for a nonempty group. The interpreter can therefore
-/// prove, for example, that the sum of a group is not NULL.
+/// prove, for example, that the sum of a group is not NULL. ``ControlFlow`` limits where each such register separates paths.
 ///
 /// The result is sound if the stored values match the declared types of their columns, and if integers do not overflow.
 final class Interpreter {
@@ -28,6 +28,17 @@ final class Interpreter {
         /// The row in a register.
         case register(Int)
     }
+
+    /// The paths that have reached an instruction.
+    private struct Arrivals {
+        /// The flags that keep these paths apart, the most local one first.
+        var separating: [Int]
+        var maximumPaths: Int
+        var paths: [(state: MachineState, isPending: Bool)] = []
+    }
+
+    /// The most instructions that one run follows. Tests lower it.
+    @TaskLocal static var maximumSteps = 500_000
 
     let program: [Instruction]
     let schema: Schema
@@ -55,17 +66,22 @@ final class Interpreter {
     var flagOfRegister: [Int: Int] = [:]
     /// The index in ``MachineState/flags`` for each Once instruction.
     var flagOfInstruction: [Int: Int] = [:]
+    /// The values of each flag that can have several, and the results of merging two flags.
+    var flagSets: [[Int32]] = []
+    var flagUnions: [Int: Int32] = [:]
     /// Registers that are part of a key for a seek.
     var keyRegisters: Set<Int> = []
     /// The cursors that read the row in a register.
     var cursorsOfRegister: [Int: [Int]] = [:]
 
-    private var states: [[MachineState]]
-    private var queue: [(instruction: Int, state: Int)] = []
+    private lazy var control = ControlFlow(self.program) { self.flagOfRegister[$0] != nil }
+    private var arrivals: [Arrivals?]
+    /// The instructions with pending paths, in ascending order.
+    private var queue: [Int] = []
     private var isJumpTarget: [Bool]
-    var remainingSteps = 60_000
-    /// Whether the program did something that the analysis does not support.
-    var hasFailed = false
+    private var remainingSteps: Int = Interpreter.maximumSteps
+    /// Why the analysis has given up, or `nil` if it has not.
+    var failure: String?
 
     /// The possible values of the result's columns.
     var columns: [Relation.Field] = []
@@ -84,44 +100,85 @@ final class Interpreter {
         self.program = program
         self.schema = schema
         self.parameters = parameters
-        self.states = Array(repeating: [], count: program.count + 1)
+        self.arrivals = Array(repeating: nil, count: program.count)
         self.isJumpTarget = Array(repeating: false, count: program.count + 1)
         self.contents = []
         self.prepare()
     }
 
-    /// Runs the program. Returns `false` if the analysis does not support it.
+    /// Runs the program. Returns `false` after a ``failure``.
     func run() -> Bool {
         let cursors = Array(repeating: Cursor(), count: self.contents.count)
         let flagCount = self.flagOfRegister.count + self.flagOfInstruction.count
-        let flags = Array(repeating: MachineState.Flag.unknown, count: flagCount)
+        var flags = Array(repeating: MachineState.Flag.unwritten, count: flagCount)
+        for once in self.flagOfInstruction.values { flags[once] = 0 }
         self.enter(0, MachineState(cursors: cursors, flags: flags))
-        repeat {
+        while true {
             self.isStale = false
             for index in self.wasRead.indices { self.wasRead[index] = false }
-            while let next = self.queue.popLast() {
-                self.follow(next.instruction, self.states[next.instruction][next.state])
-                if self.hasFailed { return false }
+            var last: Int = -1
+            while let next = self.dequeue(after: last) {
+                last = next
+                let paths = self.arrivals[next]!.paths
+                self.arrivals[next]!.paths = paths.map { ($0.state, false) }
+                for path in paths where path.isPending { self.follow(next, path.state) }
+                if self.failure != nil { return false }
             }
-            if self.isStale {
-                for (instruction, states) in self.states.enumerated() {
-                    for state in states.indices { self.queue.append((instruction, state)) }
-                }
+            guard self.isStale else { return true }
+            for instruction in self.arrivals.indices {
+                guard let paths = self.arrivals[instruction]?.paths else { continue }
+                self.arrivals[instruction]!.paths = paths.map { ($0.state, true) }
+                self.queue.append(instruction)
             }
-        } while self.isStale
-        return true
+        }
+    }
+
+    /// Removes the next instruction from the queue. The analysis passes through a loop from its start to its end until
+    /// nothing changes, so each pass carries all changes at once, and the instructions after the loop run only then.
+    private func dequeue(after last: Int) -> Int? {
+        guard let first = self.queue.first else { return nil }
+        let end: Int = self.control.loopEnds[first]
+        return self.queue.remove(at: self.queue.firstIndex { $0 > last && $0 <= end } ?? 0)
     }
 
     /// Adds an instruction to the queue, unless it was already analyzed for this state.
     func enter(_ instruction: Int, _ state: MachineState) {
         guard instruction < self.program.count else { return }
-        if let known = self.states[instruction].firstIndex(where: { $0.flags == state.flags }) {
-            guard self.states[instruction][known].join(state, in: self.schema) else { return }
-            if !self.queue.contains(where: { $0 == (instruction, known) }) { self.queue.append((instruction, known)) }
-        } else {
-            self.states[instruction].append(state)
-            self.queue.append((instruction, self.states[instruction].count - 1))
+        var arrivals: Arrivals =
+            self.arrivals[instruction].take()
+            ?? Arrivals(
+                separating: self.control.separatingRegisters(at: instruction).map { self.flagOfRegister[$0]! },
+                maximumPaths: self.control.maximumPaths(at: instruction))
+        defer { self.arrivals[instruction] = arrivals }
+        guard self.add(state, to: &arrivals) else { return }
+        // Merging paths loses only precision, and the least local flag says the least about this place.
+        while arrivals.paths.count > arrivals.maximumPaths {
+            let states: [MachineState] = arrivals.paths.map(\.state)
+            let widest: Int? = arrivals.separating.lastIndex { flag in
+                states.contains { MachineState.Flag.differ($0.flags[flag], states[0].flags[flag]) }
+            }
+            arrivals.separating.remove(at: widest ?? 0)
+            arrivals.paths = []
+            for state in states { _ = self.add(state, to: &arrivals) }
         }
+        let place: Int = self.queue.firstIndex { $0 >= instruction } ?? self.queue.count
+        if place == self.queue.count || self.queue[place] != instruction { self.queue.insert(instruction, at: place) }
+    }
+
+    /// Merges a state with the path that has the same flags, or adds a path. Returns `false` if nothing is new.
+    private func add(_ state: MachineState, to arrivals: inout Arrivals) -> Bool {
+        let separating: [Int] = arrivals.separating
+        let known: Int? = arrivals.paths.firstIndex { path in
+            !separating.contains { MachineState.Flag.differ(path.state.flags[$0], state.flags[$0]) }
+        }
+        guard let known else {
+            arrivals.paths.append((state, true))
+            return true
+        }
+        let hasNewFlags: Bool = self.join(&arrivals.paths[known].state.flags, with: state.flags)
+        guard arrivals.paths[known].state.join(state, in: self.schema) || hasNewFlags else { return false }
+        arrivals.paths[known].isPending = true
+        return true
     }
 
     /// Runs instructions until the path ends or reaches the target of a jump.
@@ -130,9 +187,9 @@ final class Interpreter {
         var position = start
         while position < self.program.count {
             self.remainingSteps -= 1
-            if self.remainingSteps < 0 { self.hasFailed = true }
+            if self.remainingSteps < 0 { self.failure = "that takes more than \(Self.maximumSteps) steps" }
             if let flow = self.flow { self.traceOperands(at: position, state, flow) }
-            guard !self.hasFailed, let next = self.run(position, &state) else { return }
+            guard self.failure == nil, let next = self.run(position, &state) else { return }
             if next < self.program.count, self.isJumpTarget[next] { return self.enter(next, state) }
             position = next
         }
@@ -170,6 +227,7 @@ final class Interpreter {
         switch instruction.opcode {
         case .jump: targets = [instruction.p1, instruction.p2, instruction.p3]
         case .gosub, .yield: targets = [instruction.p2, position + 1]
+        case .endCoroutine: targets = [position]
         default: if instruction.opcode.jumps { targets = [instruction.p2] }
         }
         for target in targets where target < self.program.count { self.isJumpTarget[target] = true }

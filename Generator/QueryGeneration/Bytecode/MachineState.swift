@@ -30,12 +30,18 @@ struct Value {
     /// Whether the register was never written.
     var isUndefined: Bool { self.classes.isEmpty && !self.isStepped }
 
-    func isSame(as other: Value) -> Bool {
-        self.classes.bits == other.classes.bits && self.inputs.bits == other.inputs.bits
-            && self.source == other.source && self.origin == other.origin && self.isStepped == other.isStepped
-            && self.isNonZero == other.isNonZero && self.parameter == other.parameter && self.record == other.record
-            && self.isNeverNumber == other.isNeverNumber && self.writer == other.writer && self.isJSON == other.isJSON
-            && self.sources === other.sources
+    /// Large statements spend most of their time here. SwiftPM runs the generator without optimization, which copies and
+    /// retains each argument that is not a pointer.
+    static func isSame(_ first: UnsafePointer<Value>, as second: UnsafePointer<Value>) -> Bool {
+        first.pointee.classes.bits == second.pointee.classes.bits
+            && first.pointee.inputs.bits == second.pointee.inputs.bits
+            && first.pointee.source == second.pointee.source && first.pointee.origin == second.pointee.origin
+            && first.pointee.isStepped == second.pointee.isStepped
+            && first.pointee.isNonZero == second.pointee.isNonZero
+            && first.pointee.parameter == second.pointee.parameter && first.pointee.record == second.pointee.record
+            && first.pointee.isNeverNumber == second.pointee.isNeverNumber
+            && first.pointee.writer == second.pointee.writer && first.pointee.isJSON == second.pointee.isJSON
+            && first.pointee.sources === second.pointee.sources
     }
 
     func joined(with other: Value, in schema: Schema) -> Value {
@@ -102,12 +108,24 @@ struct MachineState {
         var classes: StorageClasses
     }
 
-    /// Special values for registers that determine jumps, such as flags and return addresses.
+    /// Special values for registers that determine jumps, such as flags and return addresses. Each number from -1
+    /// on stands for itself, and -1 also for all other negative numbers.
     enum Flag {
         static let unknown = Int32.min
         static let null = Int32.min + 1
         /// `min()` or `max()` may skip the other columns of the row, because the row is not the first one.
         static let skip = Int32.min + 2
+        /// The program writes the register before it reads it again.
+        static let unwritten = Int32.min + 3
+        /// This and the numbers below it stand for the elements of ``Interpreter/flagSets``.
+        static let firstSet: Int32 = -2
+
+        static func isSet(_ flag: Int32) -> Bool { flag <= self.firstSet && flag > self.unwritten }
+
+        /// Returns `true` if two values keep their paths apart. Different sets do not, because sets keep growing.
+        static func differ(_ first: Int32, _ second: Int32) -> Bool {
+            first != second && !(self.isSet(first) && self.isSet(second))
+        }
     }
 
     /// The registers. The list ends at the highest register that was written on a path to the instruction.
@@ -116,13 +134,31 @@ struct MachineState {
     var flags: [Int32]
     var facts: [Fact] = []
 
-    /// Merges the state of another path to the same instruction. Returns `true` if this changes the state.
+    /// Returns the indexes at which the second list differs from the first, which is at least as long.
+    private static func differences(_ first: [Value], _ second: [Value]) -> [Int] {
+        first.withUnsafeBufferPointer { own in
+            second.withUnsafeBufferPointer { others in
+                let count: Int = others.count
+                var (indexes, index): ([Int], Int) = ([], 0)
+                guard let own = own.baseAddress, let others = others.baseAddress, own != others else { return indexes }
+                while index < count {
+                    if !Value.isSame(own + index, as: others + index) { indexes.append(index) }
+                    index += 1
+                }
+                return indexes
+            }
+        }
+    }
+
+    /// Merges the state of another path to the same instruction, except for its flags. Returns `true` if this changes
+    /// the state.
     mutating func join(_ other: MachineState, in schema: Schema) -> Bool {
         var hasChanged = false
         while self.registers.count < other.registers.count { self.registers.append(Value()) }
-        for index in other.registers.indices where !self.registers[index].isSame(as: other.registers[index]) {
-            let joined = self.registers[index].joined(with: other.registers[index], in: schema)
-            if joined.isSame(as: self.registers[index]) { continue }
+        for index in Self.differences(self.registers, other.registers) {
+            var known: Value = self.registers[index]
+            var joined: Value = known.joined(with: other.registers[index], in: schema)
+            if Value.isSame(&joined, as: &known) { continue }
             self.registers[index] = joined
             hasChanged = true
         }

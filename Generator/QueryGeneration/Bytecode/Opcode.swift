@@ -1,4 +1,4 @@
-/// The instructions of SQLite's virtual machine that occur in queries and in statements that change rows.
+/// The instructions of SQLite's virtual machine, from version 3.40 to 3.55.
 ///
 /// The comments in SQLite's `vdbe.c` define them. Instructions with the same effect on the analysis share a case.
 enum Opcode: UInt8, CaseIterable {
@@ -17,6 +17,8 @@ enum Opcode: UInt8, CaseIterable {
     case writesInteger
     /// Writes a value of unknown type to P2.
     case writesAny
+    /// Writes an integer or NULL to P3.
+    case offset
     /// Writes an integer to P3, or jumps to P2.
     case rowSetRead
     // Cursors
@@ -31,6 +33,8 @@ enum Opcode: UInt8, CaseIterable {
     case changesCursor
     case resultRow
     case noop
+    /// Ends the analysis with a failure. P4 has the name of the instruction.
+    case unsupported
 
     /// The opcodes by the names that EXPLAIN prints.
     static let named: [String: Opcode] = {
@@ -44,11 +48,11 @@ enum Opcode: UInt8, CaseIterable {
                 .branch,
                 """
                 IfSmaller IfSizeBetween IfEmpty IfNotOpen IfNoHope SorterCompare SequenceTest RowSetTest FkIfZero \
-                Filter IncrVacuum
+                Filter IncrVacuum IFindKey
                 """
             ),
-            (.writesInteger, "Count Sequence NewRowid ReadCookie GetSubtype"),
-            (.writesAny, "VInitIn Param"),
+            (.writesInteger, "Count Sequence NewRowid ReadCookie GetSubtype CreateBtree Destroy Pagecount MaxPgcnt"),
+            (.writesAny, "VInitIn Param JournalMode VCheck"),
             (.openRead, "ReopenIdx"),
             (.openEphemeral, "OpenAutoindex SorterOpen"),
             (.rewind, "Last Sort SorterSort"),
@@ -56,12 +60,16 @@ enum Opcode: UInt8, CaseIterable {
             (.idxInsert, "SorterInsert"),
             (.changesCursor, "Delete ResetSorter SeekEnd"),
             (.aggStep, "AggStep1"),
+            // Only PRAGMA has these, and they write several registers.
+            (.unsupported, "Checkpoint IntegrityCk"),
             (
                 .noop,
                 """
                 Transaction TableLock Noop Explain Trace Close ColumnsUsed FkCheck ResetCount FkCounter CursorLock \
                 CursorUnlock Permutation Compare Expire SeekHit RowCell IdxDelete FinishSeek FilterAdd VBegin \
-                ReleaseReg CursorHint Abortable RowSetAdd SetSubtype ClrSubtype Clear
+                ReleaseReg CursorHint Abortable RowSetAdd SetSubtype ClrSubtype Clear Stale DbLock NoWriter \
+                Savepoint AutoCommit SetCookie SqlExec ParseSchema LoadAnalysis DropTable DropIndex DropTrigger \
+                Vacuum VCreate VDestroy VRename
                 """
             ),
         ]

@@ -19,13 +19,15 @@ struct StatementAnalysis {
         var source: Int?
     }
 
-    private var program: [Instruction]?
+    private let sql: String
+    private let program: [Instruction]
     private let schema: Schema
 
+    /// Each method that gives up adds that to the schema's ``AnalysisFailures``, and returns what is known without it.
     init(_ sql: String, in database: Database, _ schema: Schema) throws(SQLError) {
-        self.program = try Instruction.program(of: sql, in: database)
+        self.sql = sql
         self.schema = schema
-        guard var program = self.program else { return }
+        var program: [Instruction] = try Instruction.program(of: sql, in: database)
         // The instructions that load and save the counters of AUTOINCREMENT borrow cursor 0, which would hide the table
         // that the statement opens with it. They do not affect results or parameters, so skip them, up to their Close.
         let counters: [[Opcode]] = [
@@ -42,17 +44,18 @@ struct StatementAnalysis {
         self.program = program
     }
 
-    private func interpreter(_ program: [Instruction], _ parameters: [Relation.Field]) -> Interpreter {
-        Interpreter(program, self.schema, parameters: parameters)
+    private func interpret<Result>(_ parameters: [Relation.Field], _ run: (Interpreter) -> Result?) -> Result? {
+        let interpreter = Interpreter(self.program, self.schema, parameters: parameters)
+        let result: Result? = run(interpreter)
+        if let reason = interpreter.failure { self.schema.failures.add(.init(sql: self.sql, reason: reason)) }
+        return result
     }
 
     /// Determines how the statement uses its parameters.
     func parameters(count: Int) -> [Parameter] {
         var result = Array(repeating: Parameter(), count: count)
-        guard count > 0, let program = self.program else { return result }
-        let unknown = Relation.Field(classes: .any)
-        let interpreter = self.interpreter(program, Array(repeating: unknown, count: count))
-        guard interpreter.run() else { return result }
+        let unknown = Array(repeating: Relation.Field(classes: .any), count: count)
+        guard count > 0, let interpreter = self.run(parameters: unknown) else { return result }
         for (parameter, uses) in interpreter.uses {
             result[parameter - 1] = self.parameter(uses.sorted { $0.key < $1.key }.map(\.value))
         }
@@ -110,13 +113,10 @@ struct StatementAnalysis {
     ///   - parameters: The possible values of each parameter.
     ///   - statement: The prepared statement, whose declared types are used if the bytecode cannot be analyzed.
     func columns(parameters: [Relation.Field], of statement: Statement) -> [Column] {
-        if let program = self.program {
-            let interpreter = self.interpreter(program, parameters)
-            if interpreter.run(), interpreter.columns.count == statement.columnCount {
-                return interpreter.columns.enumerated().map { index, field in
-                    // If the analysis finds no possible row, use the declared type.
-                    field.classes.isEmpty ? self.declared(index, statement) : self.column(field)
-                }
+        if let interpreter = self.run(parameters: parameters), interpreter.columns.count == statement.columnCount {
+            return interpreter.columns.enumerated().map { index, field in
+                // If the analysis finds no possible row, use the declared type.
+                field.classes.isEmpty ? self.declared(index, statement) : self.column(field)
             }
         }
         return (0..<statement.columnCount).map { self.declared($0, statement) }
@@ -124,27 +124,24 @@ struct StatementAnalysis {
 
     /// Returns the indexes of the columns for which the bytecode can produce NULL.
     func nullableColumns(parameters: [Relation.Field]) -> [Int] {
-        guard let program = self.program else { return [] }
-        let interpreter = self.interpreter(program, parameters)
-        guard interpreter.run() else { return [] }
+        guard let interpreter = self.run(parameters: parameters) else { return [] }
         return interpreter.columns.indices.filter { interpreter.columns[$0].classes.canBeNull }
     }
 
     /// Returns an interpreter that has run the program, or `nil` if the bytecode cannot be analyzed.
     func run(parameters: [Relation.Field]) -> Interpreter? {
-        self.program.map { self.interpreter($0, parameters) }.flatMap { $0.run() ? $0 : nil }
+        self.interpret(parameters) { $0.run() ? $0 : nil }
     }
 
     /// Returns where the statement's values come from, or `nil` if the bytecode cannot be analyzed.
     func flow(parameters: [Relation.Field]) -> DataFlow? {
-        self.program.flatMap { self.interpreter($0, parameters).trace() }
+        self.interpret(parameters) { $0.trace() }
     }
 
     /// Returns the first call of a declared function with an argument of a wrong type, or `nil` if none is known.
     func wrongCall(parameters: [Relation.Field], includingSchema: Bool = false) -> (name: String, message: String)? {
-        guard !self.schema.functions.isEmpty, let program = self.program else { return nil }
-        let interpreter = self.interpreter(program, parameters)
-        return interpreter.run() ? interpreter.wrongCall(includingSchema: includingSchema) : nil
+        guard !self.schema.functions.isEmpty else { return nil }
+        return self.run(parameters: parameters)?.wrongCall(includingSchema: includingSchema)
     }
 
     private func column(_ field: Relation.Field) -> Column {

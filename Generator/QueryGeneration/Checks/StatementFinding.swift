@@ -1,6 +1,8 @@
 /// A way in which a statement that SQLite accepts can return or store wrong values. The raw value is its name in
 /// `-- accept:`.
 enum StatementFinding: String {
+    /// The generator cannot analyze the statement. See ``AnalysisFailures``.
+    case analysis
     /// The findings of ``ValueChecks``.
     case form, fraction, null, `enum`, order
     /// A comparison that cannot depend on its values, or that no form of a parameter makes right.

@@ -70,6 +70,6 @@ extension Schema {
     /// Returns the name that EXPLAIN prints for a virtual table.
     private static func virtualTableKey(_ name: String, _ database: Database) throws(SQLError) -> String? {
         let program = try Instruction.program(of: "SELECT 1 FROM " + name.enclosed(in: "\""), in: database)
-        return program?.first { $0.opcode == .vOpen }?.p4
+        return program.first { $0.opcode == .vOpen }?.p4
     }
 }

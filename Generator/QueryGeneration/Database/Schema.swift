@@ -66,6 +66,7 @@ struct Schema {
     /// Whether a setting gives some column cents.
     var hasCents = false
     let types: TypeMap
+    let failures = AnalysisFailures()
 
     /// Reads the schema of a database.
     init(_ database: Database, types: TypeMap) throws(SQLError) {

@@ -4,7 +4,7 @@ struct DeployedStatement {
     let sql: String
     /// These include the accesses of triggers and foreign keys.
     private var accesses: [Access]
-    /// The data flow, or `nil` if the analysis does not support the statement.
+    /// The data flow, or `nil` if the analysis has failed.
     let flow: DataFlow?
 
     /// - Throws: The error with which the function would fail.
@@ -15,7 +15,11 @@ struct DeployedStatement {
         let values: [Relation.Field] =
             (function.parameters + function.otherForms.map { function.parameters[$0.parameter] })
             .map { Relation.Field(classes: $0.type.acceptsNull || $0.isOptionalList ? .any : .any.notNull) }
-        self.flow = version.plain.database.analysisWithoutChecks(of: self.sql, version.schema)?.flow(parameters: values)
+        // Only a statement with INDEXED BY needs all indexes.
+        let analysis: StatementAnalysis? =
+            version.plain.database.analysisWithoutChecks(of: self.sql, version.schema)
+            ?? version.indexedAnalysis(of: self.sql)
+        self.flow = analysis?.flow(parameters: values)
         // An UPDATE also computes the generated columns again.
         for column in version.schema.columns where column.isGenerated && self.has(.update, column.table.lowercased()) {
             self.accesses.append(

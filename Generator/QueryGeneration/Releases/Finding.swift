@@ -3,7 +3,7 @@ struct Finding {
     /// The raw value is the name in a line `accept:`.
     enum Kind: String {
         case edited, removed, order, repeatable, schema
-        case fails, meaning, view, null, `enum`, type
+        case analysis, fails, meaning, view, null, `enum`, type
         case required, unique, check, reference, lost, replace, copy
     }
 
@@ -29,6 +29,7 @@ struct Finding {
         case .repeatable: "add a numbered migration, which can be empty"
         case .schema:
             "change the new migrations so that both end with the same schema, for example with DROP IF EXISTS"
+        case .analysis: "test the statement on the new schema, or first deploy a release that splits it"
         case .fails:
             "first deploy a release whose statements work on both schemas, with \"ignored: TABLE.COLUMN\" for a "
                 + "column that goes, and then this change"

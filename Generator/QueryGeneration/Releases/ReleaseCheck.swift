@@ -54,6 +54,11 @@ struct ReleaseCheck {
             for finding in comparison.findings where self.seen.insert([finding.subject, finding.problem]).inserted {
                 self.report(finding)
             }
+            // The first step has the deployed schema, on which the statements are known to work.
+            for name in comparison.unanalyzed where steps.count > 1 && self.seen.insert([name]).inserted {
+                let problem = "the check cannot analyze this statement, so a result may become NULL unnoticed"
+                self.report(Finding(.analysis, name, problem, [name]))
+            }
             steps.append(new)
         }
         // The new settings alone can remove a function, or change a stored form.

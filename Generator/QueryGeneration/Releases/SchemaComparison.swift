@@ -5,6 +5,8 @@ struct SchemaComparison {
     /// The statements that still work, in the new schema.
     private(set) var statements: [DeployedStatement] = []
     private(set) var findings: [Finding] = []
+    /// The names of the statements whose analysis has failed in either schema.
+    private(set) var unanalyzed: [String] = []
 
     /// - Parameter columns: The deployed columns, with their Swift types.
     init(_ deployed: [DeployedStatement], _ columns: [Schema.Column], from old: SchemaVersion, to new: SchemaVersion)
@@ -23,6 +25,7 @@ struct SchemaComparison {
                 let after = try DeployedStatement(before.function, in: new)
                 for scan in scans where after.has(.read, scan.table) { try new.database.run(scan.sql) }
                 self.statements.append(after)
+                if before.flow == nil || after.flow == nil { self.unanalyzed.append(name) }
                 for result in self.newNulls(before, after) { nulls[result, default: []].insert(name) }
             } catch {
                 self.findings.append(Finding(.fails, name, error.message, [name]))
@@ -51,7 +54,7 @@ struct SchemaComparison {
             .map(\.fullName)
         for (index, (result, value)) in zip(before.function.columns, before.flow?.results ?? []).enumerated()
         where !result.type.acceptsNull && !value.classes.canBeNull
-            && after.flow?.results.dropFirst(index).first?.classes.canBeNull ?? (after.flow == nil)
+            && after.flow?.results.dropFirst(index).first?.classes.canBeNull == true
         {
             let column: Schema.Column? = value.sortedSources.first?.column.map { self.old.schema.columns[$0] }
             names.append(column?.fullName ?? "\(before.name).\(result.name)")

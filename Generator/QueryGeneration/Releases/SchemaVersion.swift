@@ -28,6 +28,7 @@ struct SchemaVersion {
     let database: Database
     /// A copy whose bytecode does not depend on ordinary indexes.
     let plain: Catalog
+    private let settings: Configuration
     /// The SQL of the views and the virtual tables, by their names.
     let views: [String: String]
     let triggers: [String: String]
@@ -46,6 +47,7 @@ struct SchemaVersion {
             try database.run("DROP VIEW " + name)
         }
         self.database = database
+        self.settings = settings
         self.views = views
         self.triggers = triggers
         self.plain = try Catalog(database: database, schema: Schema(database, types: TypeMap()))
@@ -56,6 +58,15 @@ struct SchemaVersion {
             let trigger: String = Schema.quoted("dqlite deletes " + name)
             try database.run("CREATE TEMP TRIGGER \(trigger) DELETE ON \(Schema.quoted(name)) BEGIN SELECT 1; END")
         }
+    }
+
+    /// Analyzes a statement that needs ordinary indexes. The copy lacks the triggers that ``database`` has added.
+    func indexedAnalysis(of sql: String) -> StatementAnalysis? {
+        guard let copy = try? Database.session(on: self.database, self.settings),
+            let schema = try? Schema(copy, types: TypeMap())
+        else { return nil }
+        FunctionCall.declareVariadic(in: copy)
+        return copy.analysisWithoutChecks(of: sql, schema)
     }
 
     func foreignKeys(of table: Schema.Table) throws(SQLError) -> [ForeignKey] {

@@ -28,7 +28,10 @@ struct FunctionComparison {
         var parser = QueryFileParser(file)
         guard let query = parser.parse(&diagnostics).first else { throw Mistake(0, "\(diagnostics.list)") }
         let inference = self.analyzer.inference(for: query).types
-        return try inference.function(for: query, &diagnostics)
+        _ = self.analyzer.schema.failures.take()
+        let function: QueryFunction = try inference.function(for: query, &diagnostics)
+        guard let failure = self.analyzer.schema.failures.take().first else { return function }
+        throw Mistake(0, "the analysis fails, because " + failure.reason)
     }
 
     /// Returns the function of a valid statement, or `nil` if the generator rejects it.
