@@ -50,9 +50,6 @@ struct Amounts {
     /// - Returns: A request for each missing annotation.
     func complete(_ function: inout QueryFunction) -> [Mistake] {
         let sql: SQLText = self.statement.query.sql
-        // Without the data flow, any number can depend on the cents that the statement names.
-        let fallback: Unit? =
-            self.statement.isKnown ? nil : self.namedColumn { $0.type.isCents }.map { .unclear(.column($0)) }
         var requests: [Mistake] = []
         func request(_ kind: String, _ name: String, _ type: ValueType, _ cents: Source, at offset: Int) {
             let isMoney: Bool = self.isMoney(cents)
@@ -64,13 +61,13 @@ struct Amounts {
         }
         for (index, parameter) in function.parameters.enumerated()
         where !parameter.isAnnotated && self.statement.isNumber(parameter.type) {
-            guard case .unclear(let cents)? = self.parameters[index] ?? fallback else { continue }
+            guard case .unclear(let cents)? = self.parameters[index] else { continue }
             request("param", parameter.name, parameter.type, cents, at: self.statement.offset(of: .parameter(index)))
         }
         for (index, column) in function.columns.enumerated()
         where !column.isAnnotated && self.statement.isNumber(column.type) {
             let value: Value = self.flow.results.dropFirst(index).first ?? Value()
-            guard let unit = self.unit(of: value.sortedSources) ?? fallback else { continue }
+            guard let unit = self.unit(of: value.sortedSources) else { continue }
             if let type = self.typeOfVirtualColumn(column) {
                 if type.name == SwiftType.money.name { function.columns[index].type.name = type.name }
                 if function.columns[index].type.name == type.name { continue }
@@ -93,10 +90,6 @@ struct Amounts {
             !$0.isStored && ($0.isConfigured || $0.type.isCents) && SwiftName.variable($0.name) == result.key
                 && self.statement.query.sql.firstName($0.table) != nil
         }?.type
-    }
-
-    private func namedColumn(where condition: (Schema.Column) -> Bool) -> Int? {
-        self.statement.schema.columns.firstIndex { condition($0) && self.statement.query.sql.firstName($0.name) != nil }
     }
 
     private func isMoney(_ source: Source) -> Bool { self.statement.type(of: source)?.name == SwiftType.money.name }

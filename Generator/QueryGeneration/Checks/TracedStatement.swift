@@ -3,9 +3,8 @@ struct TracedStatement {
     let query: Query
     let function: QueryFunction
     let schema: Schema
+    /// This is empty if the analysis has failed, which is a finding of its own.
     let flow: DataFlow
-    /// Whether the analysis supports the statement. Otherwise, ``flow`` is empty.
-    let isKnown: Bool
     /// The generated SQL, which names the columns of each `*` and each INSERT.
     private let expanded: SQLText
     /// The tokens of each parameter.
@@ -36,7 +35,9 @@ struct TracedStatement {
         self.schema = catalog.schema
         self.tokens = numbers.tokens
         self.flow = flow ?? DataFlow([])
-        self.isKnown = flow != nil
+        if flow == nil {
+            catalog.schema.failures.add(.init(sql: text, reason: "SQLite does not compile it without its checks"))
+        }
         self.expanded = RewriteCheck.sent(function.pieces)?.sql ?? sql
         self.traceReturnedColumns(catalog.database)
     }
