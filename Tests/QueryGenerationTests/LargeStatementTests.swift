@@ -67,6 +67,19 @@ import Testing
         #expect(function.columns.map(\.type.spelled) == ["Date", "Int"] && function.columns[0].type == date)
     }
 
+    @Test(arguments: ["UNION", "UNION ALL", "EXCEPT", "INTERSECT"])
+    func sidesOfAMergeKeepTheirColumnsApart(_ operation: String) throws {
+        let select = "SELECT size, expires, parent, id FROM folder"
+        let sql: String = [select, select, select].joined(separator: " \(operation) ") + " ORDER BY 2"
+        let database = Database()
+        try database.replay(Self.schema)
+        let schema = try Schema(database, types: TypeMap())
+        let results: [Value] = try StatementAnalysis(sql, in: database, schema).flow(parameters: [])?.results ?? []
+        let names: [[String?]] = results.map { $0.sortedSources.map { $0.column.map { schema.columns[$0].name } } }
+        #expect(names == [["size"], ["expires"], ["parent"], ["id"]])
+        #expect(results.map(\.classes.canBeNull) == [false, false, true, false])
+    }
+
     @Test func unknownInstructionIsAFailure() throws {
         let instruction = Instruction(opcode: .unsupported, p1: 0, p2: 0, p3: 0, p4: "Novel", p5: 0)
         let interpreter = Interpreter([instruction], try SampleSchema().schema, parameters: [])

@@ -1,7 +1,7 @@
 /// The loops, subroutines, and coroutines of a program, and the places at which each flag keeps paths apart.
 ///
 /// If each flag separated paths everywhere, each subquery would multiply the number of paths through all others. A
-/// mistake here costs time or precision, but cannot make a result wrong.
+/// wrong scope costs time or precision, but cannot make a result wrong.
 struct ControlFlow {
     /// A subroutine or a coroutine.
     private struct Routine {
@@ -75,6 +75,11 @@ struct ControlFlow {
         return self.scopes.filter { scope in
             scope.ranges.contains { $0.contains(position) } && side?.covers(scope.span) != false
         }.map(\.register)
+    }
+
+    /// Returns the instructions that call a coroutine if it is one side of a merge, or else none.
+    func callsOfMerge(_ register: Int) -> [Int] {
+        self.routines[register].flatMap { $0.isMerged ? $0.calls : nil } ?? []
     }
 
     /// Returns the most paths that stay separate at an instruction. Each caller of a shared subquery needs its own.

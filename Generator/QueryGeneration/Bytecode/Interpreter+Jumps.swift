@@ -93,10 +93,24 @@ extension Interpreter {
                 // The coroutine ends, also for each later Yield. The program continues at P2 of the caller's Yield.
                 self.write(register, integer, flag: position - 1, &next)
                 target = self.program[Int(address)].p2
+                // The other side of a merge runs both with and without a row of this one, and those paths meet.
+                for result in self.mergedRow(of: register) { self.write(result, Value(), &next) }
             }
             self.enter(target, next)
         }
         return nil
+    }
+
+    /// Returns the registers in which one side of a merge yields its rows. Nothing reads them after that side has ended.
+    /// The merge calls a subroutine that passes them on, and then asks the side for its next row.
+    private func mergedRow(of coroutine: Int) -> Range<Int> {
+        let calls: [Int] = self.control.callsOfMerge(coroutine)
+        guard let call = calls.first(where: { self.program[$0 - 1].opcode == .gosub }) else { return 0..<0 }
+        for output in self.program[self.program[call - 1].p2...].prefix(while: { $0.opcode != .return }) {
+            if output.opcode == .move { return output.p1..<output.p1 + output.p3 }
+            if output.opcode == .resultRow || output.opcode == .makeRecord { return output.p1..<output.p1 + output.p2 }
+        }
+        return 0..<0
     }
 
     private func runCondition(_ instruction: Instruction, _ position: Int, _ state: inout MachineState) -> Int? {

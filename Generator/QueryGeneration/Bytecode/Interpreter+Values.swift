@@ -83,7 +83,8 @@ extension Interpreter {
         case .move:
             for offset in 0..<p3 {
                 self.copy(p1 + offset, to: p2 + offset, &state)
-                self.write(p1 + offset, .null, flag: Int(MachineState.Flag.null), &state)
+                // SQLite never reads the NULL that remains. Merged paths would take it for a possible value.
+                self.write(p1 + offset, Value(), &state)
             }
         case .copy: for offset in 0...p3 { self.copy(p1 + offset, to: p2 + offset, &state) }
         case .sCopy, .intCopy: self.copy(p1, to: p2, &state)

@@ -74,7 +74,7 @@ final class Interpreter {
     /// The cursors that read the row in a register.
     var cursorsOfRegister: [Int: [Int]] = [:]
 
-    private lazy var control = ControlFlow(self.program) { self.flagOfRegister[$0] != nil }
+    private(set) lazy var control = ControlFlow(self.program) { self.flagOfRegister[$0] != nil }
     private var arrivals: [Arrivals?]
     /// The instructions with pending paths, in ascending order.
     private var queue: [Int] = []
