@@ -101,7 +101,7 @@ extension Interpreter {
         return nil
     }
 
-    /// Returns the registers in which one side of a merge yields its rows. Nothing reads them after that side has ended.
+    /// Returns the registers in which one side of a merge yields its rows. Nothing reads them after its end.
     /// The merge calls a subroutine that passes them on, and then asks the side for its next row.
     private func mergedRow(of coroutine: Int) -> Range<Int> {
         let calls: [Int] = self.control.callsOfMerge(coroutine)

@@ -3,7 +3,8 @@
 /// The interpreter runs each instruction for all states in which the program can reach it, until no new state appears.
 /// Where two paths meet, it keeps only the knowledge that both share. Paths stay separate if they have different
 /// constants in a register that determines jumps, such as the flag for a nonempty group. The interpreter can therefore
-/// prove, for example, that the sum of a group is not NULL. ``ControlFlow`` limits where each such register separates paths.
+/// prove, for example, that the sum of a group is not NULL. ``ControlFlow`` limits where such a register
+/// separates paths.
 ///
 /// The result is sound if the stored values match the declared types of their columns, and if integers do not overflow.
 final class Interpreter {

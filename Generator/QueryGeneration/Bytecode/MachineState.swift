@@ -30,8 +30,8 @@ struct Value {
     /// Whether the register was never written.
     var isUndefined: Bool { self.classes.isEmpty && !self.isStepped }
 
-    /// Large statements spend most of their time here. SwiftPM runs the generator without optimization, which copies and
-    /// retains each argument that is not a pointer.
+    /// Large statements spend most of their time here. SwiftPM runs the generator without optimization, which copies
+    /// and retains each argument that is not a pointer.
     static func isSame(_ first: UnsafePointer<Value>, as second: UnsafePointer<Value>) -> Bool {
         first.pointee.classes.bits == second.pointee.classes.bits
             && first.pointee.inputs.bits == second.pointee.inputs.bits
