@@ -169,7 +169,11 @@ package struct QueryGeneration: Sendable {
         var file = SwiftFile(
             source: (source.subfolders + ["\(source.name).sql"]).joined(separator: "/"), settings,
             types: Set(functions.flatMap(\.typeNames)))
-        for function in functions { RowCode(function, settings)?.write(&file) }
+        var functions: [QueryFunction] = functions
+        for index in functions.indices {
+            for order in functions[index].declareOrders() { order.write(&file, settings.access) }
+            RowCode(functions[index], settings)?.write(&file)
+        }
         guard !functions.isEmpty else { return file.text }
         file.line()
         file.block("nonisolated extension DqliteQueryable") { file in

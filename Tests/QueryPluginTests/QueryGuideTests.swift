@@ -6,8 +6,6 @@ import Testing
 
 struct BookmarkID: RawRepresentable, DqliteCodable, Codable, Hashable { var rawValue: Int }
 
-enum BookmarkOrder: String, DqliteCodable { case newest, url }
-
 // swift-format-ignore
 /// Runs the examples of docs/queries.md. They are not formatted, because their lines must be those of the page.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
@@ -38,7 +36,10 @@ struct QueryGuideTests {
             let urls = try await database.findBookmarks(since: yesterday, ids: nil).collect()
 
             #expect(urls == [url])
-            #expect(try await database.sortedBookmarks(sort: .newest).collect() == [url])
+
+            let sorted = try await database.sortedBookmarks(sort: .newest).collect()
+
+            #expect(sorted == [url] && SortedBookmarksSort.allCases == [.newest, .url])
             let today = try #require(DqliteDay("2026-11-22"))
             let price = try #require(Decimal(string: "1.123456789012345678"))
 

@@ -1,4 +1,4 @@
-/// An enum for a column with `CHECK (column IN (…))`.
+/// An enum for a column with `CHECK (column IN (…))`, or for the argument that chooses an order.
 struct ColumnEnum {
     let name: String
     /// Whether the CHECK continues with an alternative other than NULL.
@@ -60,6 +60,24 @@ struct ColumnEnum {
         self.cases = cases
     }
 
+    /// Returns `nil` if Swift has no distinct names for the texts.
+    init?(name: String, texts: [String]) {
+        let plain: [String?] = texts.map(SwiftName.variable)
+        let names: [String] = zip(texts, plain).compactMap { text, name in
+            // In an optional, Swift would take `.none` for `nil`.
+            if let name, plain.count(where: { $0 == name }) == 1 || name == text { return name == "none" ? nil : name }
+            // Backticks tell `-name` from `name`.
+            let isName: Bool = text.utf8.allSatisfy { (0x20..<0x7f).contains($0) && !"`\\".utf8.contains($0) }
+            return isName && text.contains { $0.isLetter || $0.isNumber } ? "`\(text)`" : nil
+        }
+        guard Set(names).count == texts.count else { return nil }
+        self.name = name
+        self.allowsOtherValues = false
+        self.list = texts.map(Schema.quoted).joined(separator: ", ")
+        self.rawType = "String"
+        self.cases = zip(names, texts).map { ($0, SwiftFile.quoted($1)) }
+    }
+
     /// Returns an integer of SQL, such as `-1` or `0x10`, as a Swift literal, or `nil` if the text is no integer.
     private static func integer(_ text: String) -> String? {
         (text.lowercased().hasPrefix("0x") ? Int(text.dropFirst(2), radix: 16) : Int(text)).map { "\($0)" }
@@ -75,7 +93,7 @@ struct ColumnEnum {
         let head = "\(access)nonisolated enum \(self.name)"
         file.block("\(head): \(self.rawType), CaseIterable, Codable, DqliteCodable") { file in
             for (name, value) in self.cases {
-                let isSame = value == "\"\(name)\""
+                let isSame = value == "\"\(name.filter { $0 != "`" })\""
                 file.line("case \(SwiftName.escaped(name))\(isSame ? "" : " = \(value)")")
             }
         }

@@ -22,7 +22,6 @@ SELECT url FROM bookmark
 WHERE (:since IS NULL OR created > :since) AND (:ids IS NULL OR id IN (:ids));
 
 -- name: sortedBookmarks :many
--- param: sort BookmarkOrder
 SELECT url FROM bookmark
 ORDER BY CASE WHEN :sort = 'newest' THEN created END DESC, CASE WHEN :sort = 'url' THEN url END
 LIMIT 20;

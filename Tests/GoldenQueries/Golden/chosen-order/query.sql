@@ -1,5 +1,6 @@
 -- name: booksInOrder :many
 -- scan: ok
+-- param: sort String
 SELECT id, title FROM book WHERE (:author IS NULL OR author = :author)
 ORDER BY CASE WHEN :sort = '2' THEN added END DESC, CASE WHEN :sort = '3' THEN pages END NULLS LAST, id LIMIT 4;
 
