@@ -93,4 +93,9 @@ import Testing
             schema: "CREATE TABLE t (a MONEY, n INTEGER, x MONEY AS (a * n))")
         #expect(code.contains("x: DqliteMoney?") && messages == [], "\(messages)")
     }
+
+    @Test func proposalForAFactorIsAnInteger() {
+        let messages: [String] = self.generate("UPDATE t SET a = :quantity * :price RETURNING id").messages
+        #expect(messages.map { $0.contains("\"-- param: quantity Int\" for the bare number") } == [true], "\(messages)")
+    }
 }

@@ -65,4 +65,27 @@ import Testing
         for result in results { #expect(result.messages.joined().contains(name), "\(result.messages)") }
         #expect(SampleSchema.generate("-- A\(character)note\nSELECT 'a\(character)b' AS text").messages == [])
     }
+
+    @Test(arguments: [
+        ("SELECT now()", "write CURRENT_TIMESTAMP"), ("SELECT greatest(1, 2)", "write max(a, b)"),
+        ("SELECT id FROM book FOR UPDATE", "inside write"),
+        ("SELECT id FROM book WHERE id = 1 FOR UPDATE SKIP LOCKED", "inside write"),
+        ("SELECT id FROM book WHERE (author, id) IN (:keys)", "pass composite keys as JSON"),
+    ])
+    func sqlOfOtherDatabasesGetsItsTranslation(_ sql: String, _ advice: String) {
+        let messages: [String] = SampleSchema.generate(sql).messages
+        #expect(messages.map { $0.contains(advice) } == [true], "\(messages)")
+    }
+
+    @Test func defaultOfPostgreSQLGetsItsTranslation() {
+        let messages = SampleSchema.generate("SELECT 1", schema: "CREATE TABLE a (at TIMESTAMP DEFAULT now())").messages
+        #expect(messages.map { $0.contains("write DEFAULT CURRENT_TIMESTAMP") } == [true], "\(messages)")
+    }
+
+    @Test func adviceForCompositeKeysWorks() throws {
+        let sql = "SELECT id FROM book WHERE (author, id) IN (SELECT value ->> 0, value ->> 1 FROM json_each(:keys))"
+        let (code, messages) = SampleSchema.generate("-- param: keys [[Int]] json\n" + sql)
+        #expect(messages == [] && code.contains("keys: [[Int]]"))
+        #expect(try SampleSchema().rows(sql.replacing(":keys", with: "'[[1, 4], [1, 2]]'")) == [["4"]])
+    }
 }

@@ -62,7 +62,12 @@ struct Amounts {
         for (index, parameter) in function.parameters.enumerated()
         where !parameter.isAnnotated && self.statement.isNumber(parameter.type) {
             guard case .unclear(let cents)? = self.parameters[index] else { continue }
-            request("param", parameter.name, parameter.type, cents, at: self.statement.offset(of: .parameter(index)))
+            // Nothing shows the type of a parameter that is multiplied by another one.
+            let isUnknown: Bool = parameter.type.name == SwiftType.value.name
+            let type =
+                isUnknown
+                ? ValueType(self.statement.schema.types.type(of: .integer), isOptional: false) : parameter.type
+            request("param", parameter.name, type, cents, at: self.statement.offset(of: .parameter(index)))
         }
         for (index, column) in function.columns.enumerated()
         where !column.isAnnotated && self.statement.isNumber(column.type) {

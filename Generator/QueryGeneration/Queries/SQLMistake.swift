@@ -13,7 +13,36 @@ struct SQLMistake {
             return last.unclosed
         }
         let name = self.name
-        return Mistake(self.offset(of: name), self.error.message + self.hint(for: name))
+        return Mistake(self.offset(of: name), self.error.message + (self.translation ?? self.hint(for: name)))
+    }
+
+    /// Functions of PostgreSQL and MySQL, with what replaces them.
+    private static let functions: [String: String] = [
+        "now": "CURRENT_TIMESTAMP", "greatest": "max(a, b)", "least": "min(a, b)",
+    ]
+
+    /// Says how to write SQL that other databases accept, or is `nil` if the error has another cause.
+    private var translation: String? {
+        let (sql, message): (SQLText, String) = (self.sql, self.error.message)
+        if message.hasPrefix("no such function") {
+            return self.name.flatMap { Self.functions[$0.lowercased()] }.map { "; write \($0)" }
+        }
+        let hasList: Bool = sql.parameters.contains {
+            sql.isWord($0 - 2, "IN") && sql.isSymbol($0 - 1, "(") && sql.isSymbol($0 + 1, ")")
+        }
+        if hasList, message.hasPrefix("IN(...) element has 1 term") {
+            return "; a list has single values, so pass composite keys as JSON, as in \"(a, b) IN (SELECT value ->> 0, "
+                + "value ->> 1 FROM json_each(:keys))\" with \"-- param: keys [[Int]] json\""
+        }
+        guard message.hasSuffix("syntax error"), let offset = self.error.offset,
+            let token = sql.tokens.firstIndex(where: { $0.range.lowerBound == self.start + offset })
+        else { return nil }
+        if sql.isWord(token - 1, "NOW"), sql.isWord(token - 2, "DEFAULT") { return "; write DEFAULT CURRENT_TIMESTAMP" }
+        // After the name of a table, SQLite takes FOR for its alias.
+        let locks: Bool = [token - 1, token].contains {
+            sql.isWord($0, "FOR") && sql.isWord($0 + 1, in: ["UPDATE", "SHARE", "NO", "KEY"])
+        }
+        return locks ? "; remove this clause, and call the function inside write, which locks the whole database" : nil
     }
 
     /// The name at the end of a message such as `no such column: emial`.
