@@ -48,7 +48,7 @@ import Testing
     ]
 
     private static let refused: [(String, String, String)] = [
-        (plain, "INSERT INTO t (a, id) VALUES (:a, (SELECT max(id) + 1 FROM t))", "a subquery"),
+        (plain, "-- accept: subquery\nINSERT INTO t (a, id) VALUES (:a, (SELECT max(id) + 1 FROM t))", "a subquery"),
         (plain, insert + " ON CONFLICT DO UPDATE SET b = (SELECT max(b) FROM t)", "a subquery"),
         (child, "INSERT INTO t (a, id) VALUES (:a, 1 IN c)", "a subquery"),
         (plain, "WITH n AS (SELECT 1) " + insert, "it does not begin"),

@@ -15,8 +15,12 @@ enum StatementFinding: String {
     case children
     /// SQLite reads a name in double quotes as a string.
     case quoted
-    /// `:lastid` can return 0.
+    /// `:lastid` can return 0, or a rowid that is not the key.
     case lastid
+    /// RETURNING lacks a change that a trigger makes.
+    case returning
+    /// A subquery in `-- values: many` does not see the earlier rows.
+    case subquery
     /// SQLite counts no changed rows for a view.
     case changes
     /// SQLite reads an invisible character as a letter.

@@ -6,7 +6,7 @@ struct TimeChecks {
     private var flow: DataFlow { self.statement.flow }
 
     /// The SQL for the current time in each form.
-    private static let now: [StoredForm: String] = [
+    static let now: [StoredForm: String] = [
         .standard: "datetime('now')", .milliseconds: "strftime('%Y-%m-%d %H:%M:%f', 'now')",
         .offset: "datetime('now') || '+00:00'", .iso8601: "strftime('%Y-%m-%dT%H:%M:%SZ', 'now')",
         .iso8601Milliseconds: "strftime('%Y-%m-%dT%H:%M:%fZ', 'now')", .day: "date('now')", .unixSeconds: "unixepoch()",
@@ -31,12 +31,15 @@ struct TimeChecks {
             if sides.count == 2 { pairs.append(.init(sides: sides, isEquality: false)) }
         }
         let stores: [Mistake] = self.statement.stores.flatMap { column, value in
-            value.sortedSources.compactMap { self.check($0, storedIn: .column(column)) }
+            value.sortedSources.compactMap {
+                self.check($0, storedIn: .column(column)) ?? self.checkAffinity(of: .column(column), beside: $0)
+            }
         }
         let comparisons: [Mistake] = pairs.flatMap { pair in
             pair.sides[0].sortedSources.flatMap { first in
                 pair.sides[1].sortedSources.compactMap {
                     self.check(min(first, $0), with: max(first, $0), pair.isEquality)
+                        ?? self.checkAffinity(of: first, beside: $0) ?? self.checkAffinity(of: $0, beside: first)
                 }
             }
         }
@@ -112,6 +115,8 @@ struct TimeChecks {
         guard let own = self.samples.sample(of: column), let form = own.form, let new = self.samples.sample(of: source),
             !new.fits(form), !(new.form == nil && new.isNumber && own.isNumber)
         else { return nil }
+        // A column whose type is no date can also contain other text, and times with another precision.
+        if self.isGuess(column) || self.isGuess(source), new.form?.compares(with: form) != false { return nil }
         return Mistake(
             self.statement.offset(of: column),
             "\(self.statement.name(of: column)) has the stored form \(form.rawValue), but receives "
@@ -124,6 +129,11 @@ struct TimeChecks {
             let origin = own.origin ?? other.origin, let form = own.sortingForm, let otherForm = other.sortingForm,
             form != otherForm, isEquality ? !own.fits(otherForm) && !other.fits(form) : !form.compares(with: otherForm)
         else { return nil }
+        if self.isGuess(first) || self.isGuess(second), form.compares(with: otherForm),
+            ![form, otherForm].contains(.day)
+        {
+            return nil
+        }
         // A difference can be a long duration, as in `expires - :now > 2592000000`.
         if [first, second].map(self.flow.operation).contains("-"), !own.isTime || !other.isTime { return nil }
         return Mistake(
@@ -133,10 +143,29 @@ struct TimeChecks {
                 + self.advice(for: first, form, other: other.form))
     }
 
+    private func isGuess(_ source: Source) -> Bool { self.samples.guessedForm(of: source) != nil }
+
+    /// Finds a time as text that meets a column for numbers. SQLite keeps it as text, which sorts after every number.
+    private func checkAffinity(of column: Source, beside source: Source) -> Mistake? {
+        guard let time = self.samples.sample(of: source), time.isTime, !time.isNumber, time.sortingForm != nil,
+            self.samples.isForNumbers(column), self.samples.sample(of: column) == nil
+        else { return nil }
+        let name: String = self.statement.name(of: column)
+        return Mistake(
+            self.statement.offset(of: column),
+            "\(name) is declared for numbers, but \(self.statement.name(of: source)) is a time as text, which is "
+                + "greater than every number; use unixepoch(), or add \"column: \(name) Date "
+                + "\((time.form ?? .standard).rawValue)\" to queries.conf if its rows have that form")
+    }
+
     private func advice(for source: Source, _ form: StoredForm, other: StoredForm?) -> String {
         guard let column = source.column.map({ self.statement.schema.columns[$0] }) else { return "convert one side" }
         let advice: String = "use the form of \(Self.now[form] ?? "the column")"
-        guard let other, !column.isConfigured else { return advice }
+        // With a setting for the other form, the default would be the next finding.
+        if self.samples.formOfDefault(of: column) == form { return advice + ", as its default does" }
+        guard let other, !column.isConfigured, self.samples.formOfDefault(of: column) ?? other == other else {
+            return advice
+        }
         let type: String = other == .day ? "DqliteDay" : "Date " + other.rawValue
         return advice
             + ", or add \"column: \(column.table).\(column.name) \(type)\" to queries.conf if its rows have that form"

@@ -76,10 +76,45 @@ final class TimeSamples {
         return samples.first(where: \.isTime) ?? (value.sortedSources.count == 1 ? samples.first : nil)
     }
 
+    /// Returns the form of a column's default, or `nil` if that is no time.
+    func formOfDefault(of column: Schema.Column) -> StoredForm? {
+        column.defaultValue.flatMap(self.scratch.literal(of:)).flatMap { Sample(literal: $0, isTime: true).form }
+    }
+
+    /// Returns a column that has only the type of its affinity, which does not say whether it contains times.
+    private func plainColumn(_ source: Source) -> Schema.Column? {
+        guard let column = source.column.map({ self.statement.schema.columns[$0] }), !column.isConfigured,
+            column.type == .string || self.statement.isNumber(ValueType(column.type, isOptional: false))
+        else { return nil }
+        return column
+    }
+
+    /// Returns the form of a plain column whose default reads the clock, unless its affinity contradicts that.
+    func guessedForm(of source: Source) -> StoredForm? {
+        guard let column = self.plainColumn(source), let sql = column.defaultValue.map({ SQLText($0) }),
+            sql.tokens.indices.contains(where: { token in
+                let name: String = sql.text(token).lowercased()
+                return Self.keywords[name] != nil || Self.functions[name] != nil
+            }),
+            let form = self.formOfDefault(of: column), form.classes != .text || column.type.classes.intersects(.text)
+        else { return nil }
+        return form
+    }
+
+    /// Returns `true` for a plain column that is declared as INTEGER or REAL, unless its default is a time as text.
+    func isForNumbers(_ source: Source) -> Bool {
+        guard let column = self.plainColumn(source), [.integer, .real].contains(column.type.classes) else {
+            return false
+        }
+        return self.formOfDefault(of: column)?.classes != .text
+    }
+
     private func compute(_ source: Source) -> Sample? {
         let flow: DataFlow = self.statement.flow
         if let type = self.statement.type(of: source) {
-            let form: StoredForm? = ["Date": .standard, "DqliteDay": .day][type.name].map { type.form ?? $0 }
+            let form: StoredForm? =
+                ["Date": .standard, "DqliteDay": .day][type.name].map { type.form ?? $0 }
+                ?? self.guessedForm(of: source)
             return form.flatMap { Self.literals[$0] }.map { Sample(literal: $0, isTime: true, origin: source) }
         }
         if let literal = flow.literal(source) { return Sample(literal: literal, isTime: false) }

@@ -11,7 +11,8 @@ struct ValueChecks {
         let kinds: [(StatementFinding, [Mistake])] = [
             (.form, checksForms ? TimeChecks(self.statement, self.scratch).findings + self.copiedForms : []),
             (.fraction, self.storedFractions + self.comparedFractions + self.returnedFractions + self.amountsInJSON),
-            (.null, self.nulls), (.enum, self.unknownCases), (.order, self.constantOrders),
+            (.null, self.nulls + NullExpressions(sql: self.statement.query.sql, scratch: self.scratch).findings),
+            (.digits, self.unroundedDecimals), (.enum, self.unknownCases), (.order, self.constantOrders),
         ]
         var seen: Set<String> = []
         for (kind, findings) in kinds {
@@ -26,10 +27,40 @@ struct ValueChecks {
             guard let instruction = self.flow.instruction(check), instruction.opcode == .haltIfNull,
                 self.flow.operands(of: check)[0].classes.isOnlyNull
             else { return nil }
+            let schema: Schema = self.statement.schema
+            let key: String? = schema.columns.first { "\($0.table).\($0.name)" == instruction.p4 }
+                .flatMap { WriteChecks.advice(forKey: $0, schema) }
             return Mistake(
                 self.statement.query.sql.offset(0),
-                "\(instruction.p4) is NOT NULL, but gets no value, so this statement can never store its row; give the "
-                    + "column a value or a default")
+                "\(instruction.p4) is NOT NULL, but gets no value, so this statement can never store its row; "
+                    + (key ?? "give the column a value or a default"))
+        }
+    }
+
+    /// Finds a calculation that is stored in a column such as DECIMAL(12, 2). Other databases round it to that scale.
+    private var unroundedDecimals: [Mistake] {
+        func isInexact(_ source: Source) -> Bool {
+            let (name, operands): (String, [Value]) = (self.flow.operation(source), self.flow.operands(of: source))
+            // SQLite compiles `-a` as `0 - a`.
+            if name == "-", operands[0].sortedSources.map(self.flow.literal) == ["0"] { return false }
+            return name == "avg"
+                || ["+", "-", "*", "/", "sum", "total"].contains(name)
+                    && operands.contains { $0.classes.intersects(.real | .text) }
+        }
+        return self.statement.stores.compactMap { index, value -> Mistake? in
+            let column: Schema.Column = self.statement.schema.columns[index]
+            let keys: [String] = TypeMap.keys(column.declaredType)
+            guard ["DECIMAL", "NUMERIC"].contains(keys[1]), !column.type.isCents,
+                let scale = Int(keys[0].drop { $0 != "," }.dropFirst().dropLast()), scale > 0,
+                self.flow.leaves(
+                    of: value.sortedSources, through: { ["min", "max", "abs"].contains(self.flow.operation($0)) }
+                )
+                .contains(where: isInexact)
+            else { return nil }
+            return Mistake(
+                self.statement.offset(of: .column(index)),
+                "\(column.fullName) has the type \(column.declaredType), but SQLite does not round to it, so 0.1 + 0.2 "
+                    + "is not stored as 0.3; write round(…, \(scale)) around the value")
         }
     }
 

@@ -73,6 +73,13 @@ struct TypeMap {
         return (self.configured[keys[0]] ?? self.configured[keys[1]])?.applied(to: standard) ?? standard
     }
 
+    /// Returns `false` for a declared type that neither the generator, SQLite, nor a setting gives a meaning.
+    func isKnown(_ declared: String) -> Bool {
+        let keys = Self.keys(declared)
+        return ["", "ANY"].contains(keys[0]) || keys.contains { self.configured[$0] != nil }
+            || self.type(declared: declared) != .value
+    }
+
     /// Returns the Swift type for a declared type, according to SQLite's rules for column affinity.
     private static func typeByAffinity(_ declared: String) -> SwiftType {
         func contains(_ part: String) -> Bool { declared.utf8.count >= part.utf8.count && declared.contains(part) }

@@ -14,6 +14,14 @@ final class ColumnChecks {
     /// A database for evaluating expressions. In the other one, the date functions are only declared.
     let scratch = Database()
     private var checked: [Int: Set<SwiftType>] = [:]
+    /// The declared types that have had their warning.
+    private var unknownTypes: Set<String> = []
+
+    /// Types of other databases, with the Swift types that suit them.
+    private static let proposals: [String: String] = [
+        "TIMESTAMPTZ": "Date", "TIMESTAMP WITH TIME ZONE": "Date", "TIMESTAMP WITHOUT TIME ZONE": "Date",
+        "SERIAL": "Int", "SMALLSERIAL": "Int", "BIGSERIAL": "Int", "BYTEA": "[UInt8]",
+    ]
 
     init(_ schema: Schema, _ database: Database) {
         self.schema = schema
@@ -26,6 +34,11 @@ final class ColumnChecks {
         guard isGuess || use.type != .string, self.checked[use.column, default: []].insert(use.type).inserted else {
             return
         }
+        if isGuess, use.type == .value, !self.schema.types.isKnown(column.declaredType),
+            self.unknownTypes.insert(TypeMap.keys(column.declaredType)[1]).inserted
+        {
+            diagnostics.warning(file, use.offset, self.unknownType(column))
+        }
         let problems: [(kind: String, text: String?)] = [
             ("type", (isGuess ? self.unindexed(column) : nil) ?? self.conversion(column, use.type)),
             ("default", self.otherDefault(column, use.type)),
@@ -37,6 +50,15 @@ final class ColumnChecks {
 
     private func setting(_ column: Schema.Column, _ type: String) -> String {
         "add \"column: \(column.table).\(column.name) \(type)\" to queries.conf"
+    }
+
+    private func unknownType(_ column: Schema.Column) -> String {
+        let declared: String = TypeMap.keys(column.declaredType)[1]
+        let line = "type: \(declared)"
+        return
+            "\(column.fullName) has the unknown type \(column.declaredType), so each value is an unchecked "
+            + "DqliteValue; add \"\(line) \(Self.proposals[declared] ?? "TYPE")\" to queries.conf, or "
+            + "\"\(line) DqliteValue\" to keep that"
     }
 
     private func unindexed(_ column: Schema.Column) -> String? {
@@ -102,8 +124,15 @@ final class ColumnChecks {
             // Numeric affinity stores a REAL without a fraction as an INTEGER.
             if form == expected || (form == .unixSeconds && expected == .unixReal) { return nil }
             if text == "0", expected.classes.isSubset(of: .number) { return nil }
+            var advice: String =
+                form.map { self.setting(column, "\(type.name) \($0.rawValue)") } ?? "change the default or the type"
+            // The author has chosen the form, probably for the values that statements store.
+            if column.isConfigured, type.form != nil, let now = TimeChecks.now[expected] {
+                advice =
+                    "if any row gets that default, change it to (\(now)) in a new migration, and convert those rows"
+            }
             return start + "another form than the \(expected.rawValue) form of \(type.name), so comparisons are wrong; "
-                + (form.map { self.setting(column, "\(type.name) \($0.rawValue)") } ?? "change the default or the type")
+                + advice
         }
         let expected: [String: StorageClasses] = [
             "Bool": .integer, "Int": .integer, "Double": .number, "String": .text, "[UInt8]": .blob, "Data": .blob,

@@ -43,12 +43,31 @@ struct InsertedID {
             let alias = ["rowid", "_rowid_", "oid"].first { schema.column(table.name, $0) == nil } ?? "rowid"
             self.returning = " RETURNING " + (key.map { ColumnExpansion.quoted($0.name) } ?? alias)
         }
+        if let other = Self.keyBesideRowID(of: table, sql, schema, database) {
+            diagnostics.finding(
+                .lastid, in: query, query.commandOffset,
+                "\(command) returns the rowid, but the key of \(table.name) is no INTEGER PRIMARY KEY, and so has "
+                    + "other values; use :exec, or use :\(canSkip ? "optional" : "one"), and add RETURNING \(other)")
+            return
+        }
         guard canSkip else { return }
         diagnostics.finding(
             .lastid, in: query, query.commandOffset,
             "\(command) returns 0 if this statement inserts no row; "
                 + "use :optional, and add RETURNING \(key?.name ?? "rowid")"
         )
+    }
+
+    /// Returns the columns of a primary key that is not the rowid, if a program could take the rowid for it. Swift
+    /// keeps it from doing that for text and blobs, and ``WriteChecks`` reports a key that gets no value.
+    private static func keyBesideRowID(
+        of table: Schema.Table, _ sql: SQLText, _ schema: Schema, _ database: Database
+    ) -> String? {
+        let key: [Int] = table.columns.filter { schema.columns[$0].keyPosition > 0 }
+        guard table.rowIDColumn == nil, key.contains(where: { schema.columns[$0].type.classes.intersects(.number) }),
+            let assignments = Assignments(sql, schema, database), !key.contains(where: assignments.storesNull(in:))
+        else { return nil }
+        return key.map { ColumnExpansion.quoted(schema.columns[$0].name) }.joined(separator: ", ")
     }
 
     /// Returns `true` if a table has `ON CONFLICT IGNORE`, or a trigger with `RAISE(IGNORE)`.

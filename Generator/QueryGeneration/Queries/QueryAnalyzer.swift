@@ -59,6 +59,7 @@ struct QueryAnalyzer {
         let traced = try TracedStatement(function, of: query, in: plain)
         ValueChecks(statement: traced, scratch: self.columnChecks.scratch).report(
             checksForms: !isReported, &diagnostics)
+        WriteChecks(traced, in: plain.database, scratch: self.columnChecks.scratch)?.report(&diagnostics)
         if let request = Amounts(traced)?.complete(&function).first { throw request }
         function.splitting = RowSplitting(query, in: self.indexed.database, &diagnostics)
         forms.apply(to: &function)
