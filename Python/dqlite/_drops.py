@@ -24,9 +24,10 @@ _DROP, _RENAME, _KEYS_ON = (
         rf" DROP TABLE (?:IF\b EXISTS\b )?{_TABLE}", rf" ALTER TABLE {_TABLE} RENAME TO\b {_NAME}",
         r"""\bforeign_keys["'`\]]? [=(] ["'`\[+]?(?:0*[1-9]|on|yes|true)"""))
 _FOREIGN_KEY_ERROR = 787
-_KEYS = """SELECT child.name, key.id, key."from"
+_KEYS = """SELECT child.name, key.id, key."from", key."to"
 FROM main.sqlite_schema AS child, pragma_foreign_key_list(child.name, 'main') AS key
-WHERE child.type = 'table' AND key."table" = ? COLLATE NOCASE ORDER BY 1, 2"""
+WHERE child.type = 'table' AND key."table" = ? COLLATE NOCASE ORDER BY 1, 2, key.seq"""
+_COLUMNS = "SELECT name FROM pragma_table_info(?, 'main') ORDER BY pk = 0, pk"
 _ORPHANS = "SELECT count(*) FROM pragma_foreign_key_check(?, 'main') WHERE parent = ? COLLATE NOCASE"
 
 
@@ -42,29 +43,26 @@ def may_commit(script: str) -> bool:
 class DroppedTable:
     """A table that the open transaction has dropped although rows refer to it."""
 
-    def __init__(self, name: str, orphan_count: int) -> None:
+    def __init__(self, name: str, missing: set[tuple[str, ...]]) -> None:
         # A rename changes the name in the keys too, but a rollback to a savepoint can undo that.
         self.names = [name]
-        # The rows that had no parent before the DROP.
-        self.orphan_count = orphan_count
+        # The keys to which rows referred in vain before the DROP.
+        self.missing = missing
 
     def check(self, connection: Connection) -> None:
-        """Fails if more rows lack a parent than before the DROP."""
-        orphans: list[tuple[int, str]] = []
+        """Fails if a row lacks a parent that was not missing before the DROP."""
         for name in self.names:
             for child in _children(connection, name):
-                if (count := _count_orphans(connection, child, name)) is None:
+                missing = _missing_keys(connection, child, name)
+                if missing is None or not missing <= self.missing:
                     raise self._error(connection, child)
-                orphans.append((count, child))
-        if sum(count for count, _ in orphans) > self.orphan_count:
-            raise self._error(connection, max(orphans)[1])
 
     def _error(self, connection: Connection, child: str) -> IntegrityError:
         table = _quote(self.names[0])
         error = IntegrityError(
             f"FOREIGN KEY constraint failed: DROP TABLE {table} would leave rows of {_quote(child)} without a parent; "
-            f"restore {table} with its key and its rows before the commit, or delete the rows that refer to it, or "
-            "run PRAGMA foreign_keys = OFF before the DROP")
+            f"restore {table} with its key and its rows before the commit; or, before the DROP, delete the rows that "
+            "refer to it, or run PRAGMA foreign_keys = OFF")
         error.sqlite_errorcode, error.outcome, error._origin = _FOREIGN_KEY_ERROR, "not committed", connection._number
         return error
 
@@ -81,8 +79,8 @@ def suspend_keys(connection: Connection, sql: str) -> bool:
         connection.execute("BEGIN IMMEDIATE")
     # The rows of the table itself go with it.
     others = [child for child in _children(connection, name) if _fold(child) != _fold(name)]
-    counts = [_count_orphans(connection, child, name) for child in others]
-    if None in counts or not (transaction := connection._transaction):
+    missing = [_missing_keys(connection, child, name) for child in others]
+    if None in missing or not (transaction := connection._transaction):
         return False
     try:
         connection.execute("PRAGMA foreign_keys = OFF")
@@ -90,7 +88,7 @@ def suspend_keys(connection: Connection, sql: str) -> bool:
         # The transaction violates a deferred key.
         return False
     if not any(_fold(name) in table.names for table in transaction.dropped_tables):
-        transaction.dropped_tables += (DroppedTable(_fold(name), sum(filter(None, counts))),)
+        transaction.dropped_tables += (DroppedTable(_fold(name), {key for keys in missing for key in keys or ()}),)
     return True
 
 
@@ -133,20 +131,40 @@ def _children(connection: Connection, parent: str) -> list[str]:
     """Returns the tables with a row that refers to the parent."""
     children = []
     for (child, _), columns in itertools.groupby(_rows(connection, _KEYS, parent), lambda row: row[:2]):
-        condition = " AND ".join(f"{_quote(column)} NOT NULL" for *_, column in columns)
+        condition = " AND ".join(f"{_quote(column)} NOT NULL" for *_, column, _ in columns)
         if child not in children and _rows(connection, f"SELECT 1 FROM main.{_quote(child)} WHERE {condition} LIMIT 1"):
             children.append(child)
     return children
 
 
-def _count_orphans(connection: Connection, child: str, parent: str) -> int | None:
-    """Returns None if a key of the child refers to columns that are not unique."""
+def _missing_keys(connection: Connection, child: str, parent: str) -> set[tuple[str, ...]] | None:
+    """Returns the keys to which the child refers in vain, or None if it refers to columns that are not unique."""
+    missing: set[tuple[str, ...]] = set()
     try:
-        return int(_value(connection, _ORPHANS, child, parent))
+        if not _value(connection, _ORPHANS, child, parent):
+            return missing
     except OperationalError as error:
         if str(error).startswith("foreign key mismatch"):
             return None
         raise
+    # The primary key comes first. A parent that does not exist has no columns.
+    columns = [name for name, in _rows(connection, _COLUMNS, parent)]
+    for (table, _), key in itertools.groupby(_rows(connection, _KEYS, parent), lambda row: row[:2]):
+        if table != child:
+            continue
+        pairs = [(f"child.{_quote(source)}", target) for *_, source, target in key]
+        condition = " AND ".join(f"{source} NOT NULL" for source, _ in pairs)
+        if columns:
+            # With the plus sign, the parent's affinity decides, as it does for a foreign key.
+            match = " AND ".join(
+                f"parent.{_quote(target or columns[index])} = +{source}"
+                for index, (source, target) in enumerate(pairs))
+            condition += f" AND NOT EXISTS (SELECT 1 FROM main.{_quote(parent)} AS parent WHERE {match})"
+        # A rebuild can turn 7 into '7', for which hex() has the same result.
+        values = ", ".join(f"hex({source})" for source, _ in pairs)
+        query = f"SELECT DISTINCT {values} FROM main.{_quote(child)} AS child WHERE {condition}"
+        missing.update(_rows(connection, query))
+    return missing
 
 
 def _rows(connection: Connection, sql: str, *parameters: str) -> list[Any]:

@@ -375,6 +375,28 @@ class Drops(WithNode):
             self.rebuild(connection, "0")
         self.assertEqual(self.children(), [(1,), (7,)])
 
+    def test_deleting_a_row_that_had_no_parent_hides_no_other(self):
+        for key, layout in ("(a, b)", ""), ("", "WITHOUT ROWID"):
+            self.other.executescript(f"""
+                DROP TABLE IF EXISTS c; DROP TABLE IF EXISTS p; CREATE TABLE p (b TEXT, a INT, PRIMARY KEY (a, b));
+                CREATE TABLE c (x TEXT PRIMARY KEY, y, FOREIGN KEY (x, y) REFERENCES p {key}) {layout};
+                INSERT INTO p VALUES (5, 1), (6, 2); INSERT INTO c VALUES (1, 5), (2, 6)""")
+            with self.create(set_pragma).begin() as connection:
+                connection.exec_driver_sql("INSERT INTO c VALUES (7, 7), (8, 8)")
+
+            def migrate(condition, orphan):
+                with self.engine.begin() as connection:
+                    for sql in [
+                        "CREATE TABLE n (b TEXT, a INT, PRIMARY KEY (a, b))",
+                        f"INSERT INTO n SELECT * FROM p WHERE {condition}", "DROP TABLE p", "ALTER TABLE n RENAME TO p",
+                        f"DELETE FROM c WHERE y = {orphan}",
+                    ]:
+                        connection.exec_driver_sql(sql)
+
+            migrate("1", orphan=7)
+            self.assertRaisesRegex(exc.IntegrityError, "without a parent", migrate, "a = 1", orphan=8)
+            self.assertEqual(self.other.execute("SELECT y FROM c ORDER BY y").fetchall(), [(5,), (6,), (8,)])
+
     def test_a_drop_that_fails_or_is_undone_leaves_the_keys_on(self):
         self.fill("CASCADE")
         with self.engine.begin() as connection:
