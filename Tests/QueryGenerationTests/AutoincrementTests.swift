@@ -18,6 +18,7 @@ import Testing
         (["ALTER TABLE item RENAME TO old; CREATE TABLE ITEM \(columns); INSERT INTO item SELECT * FROM old"], 4),
         (["CREATE TEMP TABLE kept AS SELECT * FROM item; \(again) INSERT INTO item SELECT * FROM kept"], 4),
         ([copy + "INSERT INTO next VALUES (9, 0);" + swap], 10),
+        ([copy + swap + "INSERT INTO item (a) VALUES (4)"], 5), ([copy + swap + "\n-- the end\n"], 4),
         // These mean to start anew.
         ([again], 1), ([again + "INSERT INTO item (a) VALUES (1)"], 2),
         ([copy + swap + "UPDATE \"sqlite_sequence\" SET seq = 2"], 3),

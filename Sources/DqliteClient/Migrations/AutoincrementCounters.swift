@@ -44,4 +44,28 @@ enum AutoincrementCounters {
             WHERE name = saved.key COLLATE NOCASE AND seq < saved.value
             """ as DqliteQuery
     }
+
+    /// Returns the requests of a migration, with the statement from ``save(in:options:)`` if there is one.
+    ///
+    /// That statement also follows each RENAME, because the migration can insert new rows after a rebuild.
+    static func requests(of migration: String, restoring counters: DqliteQuery?) -> [DqliteQuery] {
+        func batches(_ sql: String) -> [DqliteQuery] { MigrationBatches.split(sql).map { DqliteQuery(unsafeSQL: $0) } }
+        guard let counters else { return batches(migration) }
+        let parts: [String] = SQLText.withBytes(of: migration) { sql in
+            var cuts: [Int] = [0]
+            for statement in SQLStatements(sql) where statement.first.isWord("ALTER", in: sql) {
+                let start: Int = statement.first.range.lowerBound
+                let tokens: [SQLToken] = SQLTokens(sql, from: start).prefix { $0.range.lowerBound < statement.end }
+                if tokens.contains(where: { $0.isWord("RENAME", in: sql) }) { cuts.append(statement.end) }
+            }
+            if cuts.last != sql.count { cuts.append(sql.count) }
+            return zip(cuts, cuts.dropFirst()).map { String(decoding: sql[$0..<$1], as: UTF8.self) }
+        }
+        var requests: [DqliteQuery] = []
+        for part in parts {
+            requests += batches(part)
+            requests.append(counters)
+        }
+        return requests
+    }
 }

@@ -286,13 +286,11 @@ extension DqliteClient {
         }
         do throws(DqliteError) {
             let keys = try await ForeignKeyCheck(in: transaction) { self.options(until: deadline) }
-            var queries: [DqliteQuery] = MigrationBatches.split(migration.sql).map { DqliteQuery(unsafeSQL: $0) }
-            if AutoincrementCounters.areAtRisk(in: migration.sql),
-                let query = try await AutoincrementCounters.save(
-                    in: transaction, options: { self.options(until: deadline) })
-            {
-                queries.append(query)
+            var counters: DqliteQuery?
+            if AutoincrementCounters.areAtRisk(in: migration.sql) {
+                counters = try await AutoincrementCounters.save(in: transaction) { self.options(until: deadline) }
             }
+            let queries: [DqliteQuery] = AutoincrementCounters.requests(of: migration.sql, restoring: counters)
             for query in queries { try await transaction.execute(query, options: self.options(until: deadline)) }
             for error in try await keys.run() {
                 self.logger.warning(

@@ -57,8 +57,7 @@ struct MigrationGroups {
                 if !pending.isEmpty { try await send(checkingKeys: false) }
                 counters = try await AutoincrementCounters.save(in: transaction, options: options)
             }
-            pending += MigrationBatches.split(migration.sql).map { DqliteQuery(unsafeSQL: $0) }
-            if let counters { pending.append(counters) }
+            pending += AutoincrementCounters.requests(of: migration.sql, restoring: counters)
             pending += history.record(migration)
             let checksKeys: Bool = self.members[migration.name] == true || index == group.count - 1
             // The requests of one round trip share a timeout, so each round trip needs the remaining time.
