@@ -4,7 +4,7 @@
 /// that its points separate thousands with a number that allows no other reading, such as `1.250,5`. So does a type
 /// for integers, unless the column has fractions all the same.
 struct CSVGuesses {
-    /// What the cells of one column have shown.
+    /// The facts that the cells of one column have shown.
     private struct Evidence {
         /// The first number that fits both notations, and that was read with thousands.
         var grouped: Guess?
