@@ -93,9 +93,6 @@ private func code<Decoded: DqliteDecodable>(_ value: Value, _ type: Decoded.Type
         for text in ["2023-02-29", "2024-2-29", "2024-02-29 09:30:00", "2024-02-29 ", "2024-02-29x00", ""] {
             #expect(code(.text(text), DqliteDay.self) == .outOfRange)
         }
-        let east = try #require(TimeZone(secondsFromGMT: 14 * 3600))
-        let (before, today) = (DqliteDay(Date(), in: east), DqliteDay.today(in: east))
-        #expect(today == before || today == DqliteDay(Date(), in: east))
         #expect(DqliteDay(year: 2024, month: 13, day: 1) == nil && DqliteDay(year: 10000, month: 1, day: 1) == nil)
         #expect(DqliteDay("2024-02-29 00:00") == nil && DqliteDay(Date(timeIntervalSince1970: .nan)) == nil)
         #expect(try #require(DqliteDay("0999-12-31")) < day && day < #require(DqliteDay("2024-03-01")))

@@ -34,12 +34,6 @@ public struct DqliteDay: Hashable, Comparable, Sendable, LosslessStringConvertib
         self.init(year: Int(day.year), month: Int(day.month), day: Int(day.day))
     }
 
-    /// Returns the current day in a time zone, by the clock of this machine.
-    public static func today(in timeZone: TimeZone = .gmt) -> DqliteDay {
-        guard let day = DqliteDay(Date(), in: timeZone) else { preconditionFailure("the year has five digits") }
-        return day
-    }
-
     /// Parses `YYYY-MM-DD`, or returns `nil` if the text has another form or the day does not exist.
     public init?(_ text: String) {
         var text = text
