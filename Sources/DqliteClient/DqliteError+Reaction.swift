@@ -77,4 +77,12 @@ extension DqliteError {
 
     /// Whether a transaction that failed with this error may succeed if it runs again immediately.
     package var isTemporary: Bool { self.reaction(of: .transaction) != .fail }
+
+    /// This error with its remedy, if it has cost a transaction whose closure runs only once.
+    var asLossOfTransaction: DqliteError {
+        guard self.canBeRetried, self.isTemporary, !self.isBusy, !self.isOverload, !self.isTooLong else { return self }
+        return self.with(
+            advice: "the transaction has stored nothing, so run it again, or pass repeatable: true if its closure can "
+                + "start over")
+    }
 }

@@ -16,7 +16,8 @@ enum MessageForms {
     static func safePart(of message: String, code: UInt64, sql: String?) -> String? {
         if self.fixed.contains(message) { return message }
         // A trigger can raise any message, but has another code.
-        let forms: [String] = code == FailureCode.error ? self.ofErrors : code == 3091 ? self.ofStrictTables : []
+        let forms: [String] =
+            code & 0xff == FailureCode.error ? self.ofErrors : code == 3091 ? self.ofStrictTables : []
         for form in forms {
             guard let parts = self.parts(of: message, in: form) else { continue }
             let statement = Statement(sql ?? "")

@@ -152,13 +152,3 @@ extension DqliteClient {
         }
     }
 }
-
-extension DqliteError {
-    /// This error with its remedy, if it has cost a transaction whose closure runs only once.
-    var asLossOfTransaction: DqliteError {
-        guard self.canBeRetried, self.isTemporary, !self.isBusy, !self.isOverload, !self.isTooLong else { return self }
-        return self.with(
-            advice: "the transaction has stored nothing, so run it again, or pass repeatable: true if its closure can "
-                + "start over")
-    }
-}

@@ -37,7 +37,7 @@ import Testing
             "Pages that a live query tracks": "\(ChangeWatchers.maximumPages)",
             "Rows that `runJobs` reads at a time": Self.size(JobSchedule.maximumSize),
             "SQL and parameters that a node checks for `observe(query)`": Self.size(Observer<Int>.maximumCheckSize),
-            "SQL of migrations that [share a transaction](migrations.md#apply-migrations)": Self.size(
+            "SQL of migrations that share a transaction": Self.size(
                 MigrationGroups.maximumSize),
             "Values in a part of [many rows](queries.md#many-rows)": "\(RowParts.Limits().partValues)",
             "SQL with [adapted comparisons](comparisons.md) that the process remembers":
