@@ -93,7 +93,8 @@ import Testing
             "SELECT * FROM t WHERE CASE name WHEN 'at' THEN at ELSE id END > ?",
             "SELECT n FROM t UNION SELECT ? ORDER BY 1", "SELECT DISTINCT ?, n, max(at) < ? FROM t GROUP BY n",
             "SELECT sum(at < ?) OVER (ORDER BY n ROWS 1 PRECEDING) > x FROM t",
-            "SELECT * FROM t, json_each(?) AS e WHERE n = e.key",
+            "SELECT * FROM t, json_each(?) AS e WHERE n = e.key", "DELETE FROM t RETURNING at < ?",
+            "UPDATE t SET n = 1 RETURNING at BETWEEN ? AND ?, at IN (?, ?, ?)",
             """
             WITH RECURSIVE d (day, n) AS (SELECT ?, 1 UNION ALL SELECT date(day, '+1 day'), n + 1 FROM d LIMIT 3)
             SELECT * FROM d JOIN t ON t.at >= day AND t.n = d.n

@@ -40,6 +40,8 @@ struct ParameterFlow {
         var fields: [Value] = []
         /// The step that has written it.
         var step = 0
+        /// Whether an instruction has given it the affinity INTEGER or REAL, as happens to such a virtual column.
+        var isConverted = false
     }
 
     /// The rows of a cursor.
@@ -206,9 +208,12 @@ struct ParameterFlow {
             self.jump(to: p2, from: address)
         case "Eq", "Ne", "Lt", "Le", "Gt", "Ge":
             self.compare(self[p1], self[p3])
-            // A virtual column is only an expression with `SQLITE_AFF_INTEGER` or `SQLITE_AFF_REAL`.
+            // A virtual column is an expression that is converted to `SQLITE_AFF_INTEGER` or `SQLITE_AFF_REAL`, and
+            // compared in that way. The latter is not enough, because SQLite 3.40 does it for each column in RETURNING.
             if [0x44, 0x45].contains(next.p5 & 0x47) {
-                for register in [p1, p3] { self.note(self[register], meets: Value(column: "")) }
+                for (register, other) in [(p1, p3), (p3, p1)] where self.registers[other]?.isConverted == true {
+                    self.note(self[register], meets: Value(column: ""))
+                }
             }
             self.jump(to: p2, from: address)
         case "SeekRowid", "NotExists":
@@ -240,6 +245,7 @@ struct ParameterFlow {
             self.jump(to: p2, from: address)
         // Inside of its coroutine, this passes a row to the instructions that follow the coroutine.
         case "Yield": self.jump(to: p2 == 0 ? self.coroutines[p1] ?? 0 : p2, from: address)
+        case "Affinity": if next.p4 == "D" || next.p4 == "E" { self.registers[p1]?.isConverted = true }
         case "Cast", "AddImm": self[p1] = .other
         case "String8", "Blob", "Not", "BitNot", "IsTrue", "ZeroOrNull", "NewRowid", "Sequence", "Count":
             self[p2] = .other
@@ -262,7 +268,7 @@ struct ParameterFlow {
 
     /// Instructions after which each register has the same origin as before.
     private static let readers: Set<String> = [
-        "Abortable", "Affinity", "AggFinal", "Clear", "Close", "ClrSubtype", "CollSeq", "ColumnsUsed", "Compare",
+        "Abortable", "AggFinal", "Clear", "Close", "ClrSubtype", "CollSeq", "ColumnsUsed", "Compare",
         "CursorHint", "CursorLock", "CursorUnlock", "DeferredSeek", "Delete", "EndCoroutine", "Explain", "FilterAdd",
         "FinishSeek", "FkCheck", "FkCounter", "Halt", "HaltIfNull", "IdxDelete", "MemMax", "Noop", "NullRow",
         "Permutation", "RealAffinity", "ReleaseReg", "ResetSorter", "ResultRow", "Return", "RowSetAdd", "SeekEnd",
