@@ -95,6 +95,8 @@ import Testing
             "SELECT sum(at < ?) OVER (ORDER BY n ROWS 1 PRECEDING) > x FROM t",
             "SELECT * FROM t, json_each(?) AS e WHERE n = e.key", "DELETE FROM t RETURNING at < ?",
             "UPDATE t SET n = 1 RETURNING at BETWEEN ? AND ?, at IN (?, ?, ?)",
+            "INSERT INTO t (n, at) SELECT n, ? FROM w ORDER BY n",
+            "INSERT INTO t (n, at) SELECT n, ? FROM w UNION ALL SELECT n, ? FROM logged ORDER BY 1",
             """
             WITH RECURSIVE d (day, n) AS (SELECT ?, 1 UNION ALL SELECT date(day, '+1 day'), n + 1 FROM d LIMIT 3)
             SELECT * FROM d JOIN t ON t.at >= day AND t.n = d.n

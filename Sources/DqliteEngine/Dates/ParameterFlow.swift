@@ -87,8 +87,10 @@ struct ParameterFlow {
         let start = program.first.map { min(max($0.p2, 1), program.count) } ?? 0
         for address in Array(start..<program.count) + (0..<start).dropFirst() {
             guard self.work <= Self.maximumWork * program.count else { return }
-            self.arrive(at: address, afterGoto: program[address - 1].opcode == "Goto")
             let next = program[address]
+            // A coroutine passes no row at its end, so what a jump to there has kept is never read.
+            if next.opcode == "EndCoroutine" { self.kept[address] = nil }
+            self.arrive(at: address, onlyByJumps: ["Goto", "EndCoroutine"].contains(program[address - 1].opcode))
             switch next.opcode {
             // With SQLite's `OPFLAG_P2ISREG`, the statement has just created the tree.
             case "OpenRead", "OpenWrite", "ReopenIdx":
@@ -124,13 +126,13 @@ struct ParameterFlow {
         if target > address { self.jumps[target] = self.step }
     }
 
-    private mutating func arrive(at address: Int, afterGoto: Bool) {
+    private mutating func arrive(at address: Int, onlyByJumps: Bool) {
         self.step += 1
         guard let lastJump = self.jumps.removeValue(forKey: address) else { return }
         for (register, value) in self.kept.removeValue(forKey: address) ?? [:] {
             var content = self.registers[register] ?? Register()
             // The branch that has written this has gone elsewhere.
-            if afterGoto, content.step > lastJump { content.value = Value() }
+            if onlyByJumps, content.step > lastJump { content.value = Value() }
             content.value.merge(value)
             self.work += content.value.parameters.count
             self.write(content, to: register)
