@@ -45,7 +45,7 @@ public final class DqlitePreparedStatement: Sendable {
         line: Int = #line
     ) async throws(DqliteError) -> DqliteRowSequence {
         var bindings = DqliteBindings()
-        repeat bindings.append(each values)
+        repeat bindings.appendUnlessDecimal(each values)
         return try await self.query(bindings: bindings, options: options, file: file, line: line)
     }
 
@@ -91,7 +91,7 @@ public final class DqlitePreparedStatement: Sendable {
         line: Int = #line
     ) async throws(DqliteError) -> DqliteExecuteResult {
         var bindings = DqliteBindings()
-        repeat bindings.append(each values)
+        repeat bindings.appendUnlessDecimal(each values)
         return try await self.execute(bindings: bindings, options: options, file: file, line: line)
     }
 

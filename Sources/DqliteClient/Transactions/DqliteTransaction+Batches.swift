@@ -78,7 +78,7 @@ extension DqliteTransaction {
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
         try await self.insert(rows, into: table, columns, options, file, line) { bindings, row in
-            for value in repeat each row { bindings.append(value) }
+            for value in repeat each row { bindings.appendUnlessDecimal(value) }
         }
     }
 

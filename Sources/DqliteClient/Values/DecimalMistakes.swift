@@ -82,7 +82,16 @@ extension DqlitePreparedStatement {
     }
 }
 
-// No signature can ask for a `Decimal` anywhere in a row, so these look at the first eight values.
+// No signature can ask for a `Decimal` anywhere in a row, so the types below look at the first eight values. A later
+// one makes its statement fail.
+
+extension DqliteBindings {
+    /// Appends a value of a tuple, or an argument of a prepared statement.
+    mutating func appendUnlessDecimal<Value: DqliteEncodable>(_ value: Value) {
+        guard Value.self == Decimal.self || Value.self == Decimal?.self else { return self.append(value) }
+        self.appendInvalid("pass DqliteMoney instead of Decimal, or DqliteStored<DqliteForm.DecimalAsText> for text")
+    }
+}
 
 // swift-format-ignore: NoLeadingUnderscores
 /// Matches calls that append a `Decimal`. Do not use this type.

@@ -57,7 +57,7 @@ extension DqliteQuery.StringInterpolation {
         if count == 0 { self.bindings.note("a row has no values") }
         var query = DqliteQuery(unsafeSQL: "", bindings: self.bindings)
         query.append(rows: rows, "(\(list("?")))", ifEmpty: "SELECT \(list("NULL")) WHERE 0") { bindings, row in
-            for value in repeat each row { bindings.append(value) }
+            for value in repeat each row { bindings.appendUnlessDecimal(value) }
         }
         self.bindings = query.bindings
         self.appendLiteral(query.sql)
