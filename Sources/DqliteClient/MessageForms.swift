@@ -101,7 +101,8 @@ enum MessageForms {
         "ORDER BY clause should come after * not before", "LIMIT clause should come after * not before",
         "variable number must be between ?1 and ?#",
         // Names. A full-text query can name a column too.
-        "no such column: \"…\" - should this be a string literal in single-quotes?", "no such column: ^",
+        "no such column: \"…\" - should this be a string literal in single-quotes?", "no such column: \"^\"",
+        "no such column: ^",
         "no such table: *", "no such function: *", "unknown function: *", "no such collation sequence: *",
         "no such module: *", "no such index: *", "no such view: *", "no such trigger: *", "no such window: *",
         "no such savepoint: ^", "unknown database ^", "ambiguous column name: *", "ambiguous reference to * in USING()",

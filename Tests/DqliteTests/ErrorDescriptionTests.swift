@@ -70,6 +70,7 @@ struct ErrorDescriptionTests {
         ("SELECT 4711 ORDER BY 2", "1st ORDER BY term out of range"), ("SELECT json(\("a4711"))", "malformed JSON"),
         ("CREATE TABLE t (a DEFAULT 4711)", "table t already exists"),
         ("ALTER TABLE t ADD COLUMN b DEFAULT 4711", "duplicate column name: b"),
+        ("ALTER TABLE t DROP COLUMN c", #"no such column: "c" at"#),
         ("ALTER TABLE t ADD COLUMN c NOT NULL", "Cannot add a NOT NULL column with default value NULL"),
     ]
 
