@@ -87,7 +87,7 @@ extension DqliteTransaction {
         into table: String, columns: [String], rows: some Collection<some DqliteEncodable>,
         options: DqliteCallOptions = .defaults, file: String = #fileID, line: Int = #line
     ) async throws(DqliteError) {
-        try await self.insert(rows, into: table, columns, options, file, line) { $0.append($1) }
+        try await self.insert(rows, into: table, columns, options, file, line) { $0.appendUnlessDecimal($1) }
     }
 
     private func insert<Rows: Collection>(

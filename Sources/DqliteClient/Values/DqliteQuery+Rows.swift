@@ -66,7 +66,7 @@ extension DqliteQuery.StringInterpolation {
     /// Appends `VALUES` with one parameter for each row, for an INSERT of a single column.
     public mutating func appendInterpolation(rows: some Sequence<some DqliteEncodable>) {
         var query = DqliteQuery(unsafeSQL: "", bindings: self.bindings)
-        query.append(rows: rows, "(?)", ifEmpty: "SELECT NULL WHERE 0") { $0.append($1) }
+        query.append(rows: rows, "(?)", ifEmpty: "SELECT NULL WHERE 0") { $0.appendUnlessDecimal($1) }
         self.bindings = query.bindings
         self.appendLiteral(query.sql)
     }

@@ -3,9 +3,7 @@
 import DqliteClient
 import Foundation
 
-func decimals(
-    _ amount: Decimal, _ optional: Decimal?, _ transaction: DqliteTransaction, _ statement: DqlitePreparedStatement
-) async throws {
+func decimals(_ amount: Decimal, _ optional: Decimal?, _ transaction: DqliteTransaction) async throws {
     var query: DqliteQuery = "SELECT"
     // error: is unavailable: Pass 'DqliteMoney' instead of 'Decimal', or 'DqliteStored<DqliteForm.DecimalAsText>'
     try await transaction.execute("UPDATE sale SET cents = \(amount)")
@@ -16,12 +14,6 @@ func decimals(
     // error: is unavailable: Pass 'DqliteMoney'
     query = "SELECT 1 IN \(list: [optional])"
     // error: is unavailable: Pass 'DqliteMoney'
-    query = "INSERT INTO sale \(rows: [amount])"
-    // error: is unavailable: Pass 'DqliteMoney'
-    query = "INSERT INTO sale \(rows: [(1, amount, optional)])"
-    // error: is unavailable: Pass 'DqliteMoney'
-    query = "INSERT INTO sale \(rows: [(1, 2, 3, 4, 5, 6, 7, amount, 9)])"
-    // error: is unavailable: Pass 'DqliteMoney'
     query.append(list: [amount])
     // error: is unavailable: Pass 'DqliteMoney'
     query.bindings.append(amount * 2)
@@ -29,14 +21,6 @@ func decimals(
     query.bindings.append(optional)
     // error: is unavailable: Pass 'DqliteMoney'
     query.bindings.append(list: [amount])
-    // error: is unavailable: Pass 'DqliteMoney'
-    try await transaction.insert(into: "sale", columns: ["cents"], rows: [amount])
-    // error: is unavailable: Pass 'DqliteMoney'
-    try await transaction.insert(into: "sale", columns: ["id", "cents"], rows: [amount].map { (1, $0) })
-    // error: is unavailable: Pass 'DqliteMoney'
-    try await statement.execute(1, optional, options: .defaults)
-    // error: is unavailable: Pass 'DqliteMoney'
-    _ = try await statement.query(amount)
 }
 
 struct Rate: RawRepresentable, DqliteCodable { var rawValue: Decimal }
@@ -48,5 +32,6 @@ func others(_ amount: Decimal, _ transaction: DqliteTransaction, _ statement: Dq
     query.bindings.append(nil)
     query.bindings.append(1.5)
     try await transaction.insert(into: "sale", columns: ["id", "amount"], rows: [(1, text)])
+    try await transaction.insert(into: "t", columns: ["a", "b", "c"], rows: (0..<10).map { ($0 + 1, $0 % 7, $0 * 100) })
     try await statement.execute(1, 2.5, DqliteMoney(cents: 1))
 }
