@@ -80,6 +80,17 @@ import Testing
         #expect(results.map(\.classes.canBeNull) == [false, false, true, false])
     }
 
+    @Test(arguments: [
+        "SELECT expires, sum(size) AS n FROM folder GROUP BY expires", "SELECT DISTINCT expires, size AS n FROM folder",
+    ])
+    func groupedTermsOfASubqueryKeepTheirTypes(_ first: String) throws {
+        let second = "SELECT expires, sum(size) FROM folder GROUP BY expires"
+        let result = self.generate("SELECT max(expires), sum(n) FROM (\(first) UNION ALL \(second))")
+        let function = try #require(result.statements.first)
+        #expect(function.columns.map(\.type.spelled) == ["Date?", "Int?"])
+        #expect(function.columns[0].type.form == .unixMilliseconds)
+    }
+
     @Test func unknownInstructionIsAFailure() throws {
         let instruction = Instruction(opcode: .unsupported, p1: 0, p2: 0, p3: 0, p4: "Novel", p5: 0)
         let interpreter = Interpreter([instruction], try SampleSchema().schema, parameters: [])

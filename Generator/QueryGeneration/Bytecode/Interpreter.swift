@@ -221,6 +221,12 @@ final class Interpreter {
         for instruction in self.program where instruction.opcode == .openDup {
             self.setContent(self.contents[instruction.p2], of: instruction.p1)
         }
+        // The cursor in P3 reads only rows of this sorter. Its register says less, because the other terms of a
+        // compound SELECT use it for their own records, and their paths meet wherever a coroutine yields.
+        for instruction in self.program where instruction.opcode == .sorterData {
+            guard instruction.p3 < self.contents.count, case .register = self.contents[instruction.p3] else { continue }
+            self.contents[instruction.p3] = self.contents[instruction.p1]
+        }
     }
 
     private func markTargets(of instruction: Instruction, at position: Int) {
