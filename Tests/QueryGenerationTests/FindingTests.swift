@@ -139,6 +139,17 @@ import Testing
         if let code { #expect("\(try project.generate().files)".contains(code)) }
     }
 
+    /// A list of plain decimals would not compile.
+    @Test(arguments: ["[Decimal]", "Set<Decimal>", "[Decimal]?"])
+    func elementsOfAnArrayInJSONHaveTheirForm(type: String) {
+        let sql = "SELECT price FROM t WHERE price IN (SELECT value FROM json_each(:prices))"
+        let (code, messages) = SampleSchema.generate(
+            "-- param: prices \(type) json\n" + sql, settings: "column: t.price Decimal",
+            schema: "CREATE TABLE t (price TEXT)")
+        #expect(messages == [] && !code.contains("append(list: prices"))
+        #expect(code.contains(").map(DqliteStored<DqliteForm.DecimalAsText>.init(_:)))"))
+    }
+
     /// With seconds in the column, a date in the standard form would delete all rows.
     @Test(arguments: [
         ("type: DATETME Date unix-seconds", "", true), ("type: TIMESTAMP Date unix-seconds", "", true),

@@ -164,8 +164,11 @@ struct FunctionCode {
         let (source, form) = self.function.otherForms[index - parameters.count]
         let (parameter, short) = (parameters[source], "DqliteStored<DqliteForm.ShortDecimal>")
         let value = name(parameter)
+        let elements: String = value + (parameter.type.isOptional ? " ?? []" : "")
         return switch form {
-        case .storedElements: "list: " + value + (parameter.type.isOptional ? " ?? []" : "")
+        case .storedElements where parameter.type.identifiers.contains("Decimal"):
+            "list: (\(elements)).map(DqliteStored<DqliteForm.DecimalAsText>.init(_:))"
+        case .storedElements: "list: " + elements
         case .exactNumber where parameter.kind == .list: "list: \(value).map(\(short).init(_:))"
         case .exactNumber: parameter.type.isOptional ? "\(value).map(\(short).init(_:))" : "\(short)(\(value))"
         case .json, .number, .stored: "DqliteJSON(\(value))"
