@@ -139,6 +139,14 @@ import Testing
         if let code { #expect("\(try project.generate().files)".contains(code)) }
     }
 
+    @Test(arguments: ["made DATETIME NOT NULL, due INTEGER NOT NULL", "due INTEGER NOT NULL, made DATETIME NOT NULL"])
+    func dateForTwoColumnsHasTheStatedForm(columns: String) {
+        let (code, messages) = SampleSchema.generate(
+            "INSERT INTO t VALUES (:now, :now) RETURNING due", settings: "column: t.due Date standard",
+            schema: "CREATE TABLE t (\(columns))")
+        #expect(messages == [] && code.contains("DateAsText>(now)"))
+    }
+
     /// A list of plain decimals would not compile.
     @Test(arguments: ["[Decimal]", "Set<Decimal>", "[Decimal]?"])
     func elementsOfAnArrayInJSONHaveTheirForm(type: String) {

@@ -76,13 +76,16 @@ struct StatementAnalysis {
         var names: [String] = []
         for use in decisive {
             let type = self.type(use)
-            if types.contains(where: { $0.name == type.name && $0.form ?? .standard == type.form ?? .standard }) {
+            let form: StoredForm = type.form ?? .standard
+            if let same = types.firstIndex(where: { $0.name == type.name && ($0.form ?? .standard) == form }) {
+                // Nodes accept a date for an INTEGER column only if its form is stated.
+                if types[same].form == nil { types[same].form = type.form }
                 continue
             }
             types.append(type)
             let column = use.origin.column.map { self.schema.columns[$0] }
-            let form = type.form.map { " " + $0.rawValue } ?? ""
-            names.append(type.name + form + (column.map { " (\($0.table).\($0.name))" } ?? ""))
+            let suffix = type.form.map { " " + $0.rawValue } ?? ""
+            names.append(type.name + suffix + (column.map { " (\($0.table).\($0.name))" } ?? ""))
         }
         if types.count == 1 {
             result.type = types[0]

@@ -103,8 +103,8 @@ final class ColumnChecks {
             self.stored("1", in: column)?.classes != .text
         {
             return "has the type \(column.declaredType), but a \(type.name) is text, which nodes refuse there; "
-                + self.setting(column, "Date unix-seconds") + " after converting any text in the column, or the form "
-                + (type.name == "Date" ? "standard" : "day") + " to keep text"
+                + self.setting(column, "Date unix-seconds") + " after converting any text in the column, or the type "
+                + (type.name == "Date" ? "\"Date standard\"" : "\"Date day\"") + " to keep text"
         }
         guard let form = type.form, form.classes.isSubset(of: .number), self.stored("1", in: column)?.classes == .text
         else { return nil }
