@@ -99,6 +99,8 @@ import Testing
         ("AFTER UPDATE ON t WHEN (new.parent IS NOT old.parent OR old.n < new.n) AND 1 " + touch, rename),
         ("AFTER UPDATE ON t WHEN new.seen IS old.seen " + touch, rename),
         ("AFTER UPDATE ON t WHEN new.seen IS old.seen " + touch, "UPDATE t SET seen = 'x' WHERE id = 2 RETURNING *"),
+        ("AFTER INSERT ON t WHEN new.seen IS NULL " + touch, "INSERT INTO t (seen) VALUES (NULL) RETURNING *"),
+        ("AFTER INSERT ON t WHEN new.seen IS NULL " + touch, "INSERT INTO t (seen) VALUES ('x') RETURNING *"),
         ("AFTER UPDATE ON t " + touch, "UPDATE t SET seen = 'x' WHERE id = 2 RETURNING id, seen"),
         ("AFTER UPDATE ON t " + touch, "UPDATE t SET seen = lower('NOW') WHERE id = 2 RETURNING *"),
         ("AFTER UPDATE ON t " + touch, "UPDATE t SET n = 1 WHERE id = 2 RETURNING id, name AS seen"),
@@ -138,6 +140,16 @@ import Testing
         let columns = try #require(sql.split(separator: "RETURNING").last)
         let stored: [[String]] = try self.rows("SELECT \(columns) FROM t WHERE id = \(returned[0][0])", in: database)
         self.expect("returning", if: returned != stored, schema, ":one", sql)
+    }
+
+    @Test(arguments: ["String?", "String!"])
+    func triggerCanReplaceAnOptionalArgument(type: String) {
+        let schema = """
+            CREATE TABLE t (id INTEGER PRIMARY KEY, seen TEXT);
+            CREATE TRIGGER g AFTER INSERT ON t WHEN new.seen IS NULL \(Self.touch);
+            """
+        let sql = "-- param: seen \(type)\nINSERT INTO t (seen) VALUES (:seen) RETURNING seen"
+        self.expect("returning", if: type == "String?", schema, ":one", sql)
     }
 
     @Test func adviceForTheClockSettlesTheFinding() {

@@ -105,9 +105,17 @@ struct WriteChecks {
     private func anticipates(_ change: TriggerChange) -> Bool {
         let own: [String]? =
             change.followsInsert ? self.assignments.inserted[change.column] : self.assignments.updated[change.column]
-        if own != nil, change.testsColumn { return true }
+        // A trigger that tests a column of a new row usually fills it in if it is NULL.
+        if own != nil, change.testsColumn { return !change.followsInsert || !self.canStoreNull(in: change.column) }
         let values: [String] = change.followsInsert ? self.assignments.valuesInNewRows(of: change.column) : own ?? []
         return !values.isEmpty && values.allSatisfy { self.isSame($0, as: change.expression) }
+    }
+
+    /// Returns `true` if a column gets NULL or an optional parameter. The flow allows NULL for every parameter.
+    private func canStoreNull(in column: Int) -> Bool {
+        guard let value = self.statement.flow.stores[column], value.classes.canBeNull else { return false }
+        return value.classes.isOnlyNull
+            || value.sortedSources.contains { self.statement.type(of: $0)?.isOptional == true }
     }
 
     /// Returns `true` if two expressions need no row, and have the same value. The clock stands still in a statement.
