@@ -34,8 +34,8 @@ struct EngineMemoryLimitTests {
             let statements = [Queries.nestedQuery(levels: 23), Queries.nestedSums(levels: 5), "SELECT " + blobs]
             for sql in statements {
                 let error = failure { try session.query(sql) }
-                // SQLite 3.54 refuses the first statement itself.
-                if sql == statements[0], error?.message.contains("nested too deep") == true { continue }
+                // From 3.54 on, SQLite refuses the first statement itself.
+                if sql == statements[0], error?.message.contains(/nested too deep|too many CTEs/) == true { continue }
                 #expect(error?.code == 7)
                 #expect(error?.message.contains("--maximum-statement-memory") ?? false, "\(error?.message ?? "")")
                 #expect(failure { try session.exec("INSERT INTO t \(sql)") } != nil)

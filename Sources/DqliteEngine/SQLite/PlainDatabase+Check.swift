@@ -78,8 +78,8 @@ extension PlainDatabase {
             sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
         }
         var keys: Set<DefinitionKey> = []
-        while let key = try self.obstacle(to: "PRAGMA quick_check(1)").flatMap(DefinitionKey.init(missingIn:)),
-            keys.insert(key).inserted
+        while let obstacle = try self.obstacle(to: "PRAGMA quick_check(1)", hasPlaceholders: true),
+            let key = DefinitionKey(missingIn: obstacle), keys.insert(key).inserted
         {
             self.addPlaceholder(for: key)
         }
@@ -88,12 +88,14 @@ extension PlainDatabase {
     /// Runs one of SQLite's checks, and throws an error if it finds damage.
     ///
     /// - Returns: The reason why SQLite cannot evaluate the schema, or `nil` if the check is complete.
-    private func obstacle(to check: String) throws(EngineError) -> String? {
+    private func obstacle(to check: String, hasPlaceholders: Bool = false) throws(EngineError) -> String? {
         var rebuildable: [String]?
         do throws(EngineError) {
             try self.forEachRow(of: check) { row throws(EngineError) in
                 // A violated constraint looks like "NULL value in t.a" or "non-INTEGER value in t.a".
                 if row == "ok" || row.drop(while: { $0 != " " }).hasPrefix(" value in ") { return }
+                // From 3.55 on, the quick check compares the keys of a table WITHOUT ROWID, which no placeholder can.
+                if hasPlaceholders, row.hasPrefix("row not in PRIMARY KEY order for ") { return }
                 rebuildable = rebuildable ?? (try? self.rebuildableIndexes()) ?? []
                 // A name in a complaint only selects a suspect. An import checks the file again after the rebuild.
                 let suspects: [String] = (rebuildable ?? []).filter { " \(row) ".contains(" \($0) ") }

@@ -145,7 +145,9 @@ import Testing
     @Test func operatorFindsAndChangesEqualRows() async throws {
         try await self.withTags(and: ", ('eclair', 2), ('zést', 2)") { _, connection in
             let failure = try await connection.failure(of: "REINDEX")
-            #expect(failure.contains("name = 'éclair' and name = 'eclair'; name = 'zest' and name = 'zést'; change"))
+            // The order within a group depends on the version of SQLite.
+            let pairs = ["name = 'éclair' and name = 'eclair'", "name = 'eclair' and name = 'éclair'"]
+            #expect(pairs.contains { failure.contains("\($0); name = 'zest' and name = 'zést'; change") })
             #expect(try await connection.failure(of: "PRAGMA defer_reindex").hasSuffix("needs a transaction"))
             let deferral = "BEGIN; PRAGMA defer_reindex; SAVEPOINT a; DELETE FROM tag; REINDEX; ROLLBACK TO a"
             #expect(try await connection.failure(of: deferral) == "")

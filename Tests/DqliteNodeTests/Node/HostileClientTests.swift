@@ -40,8 +40,8 @@
                             let error = await #expect(throws: DqliteError.self) {
                                 try await connection.execute(DqliteQuery(unsafeSQL: sql))
                             }
-                            // SQLite 3.54 refuses the first statement itself.
-                            let isTooDeep = error?.server?.message.contains("nested too deep") == true
+                            // From 3.54 on, SQLite refuses the first statement itself.
+                            let isTooDeep = error?.server?.message.contains(/nested too deep|too many CTEs/) == true
                             #expect(error?.server?.extendedResultCode == 7 || isTooDeep)
                             #expect(try node.residentSize() < 300 << 20)
                         }
