@@ -1,3 +1,4 @@
+import CDqliteSQLite
 import Dqlite
 import Synchronization
 import TestSupport
@@ -217,8 +218,12 @@ import Testing
             let whole = try #require(RowParts(query)?.whole(upTo: .max))
             await #expect(throws: DqliteError.self) { try await client.execute(whole) }
             try await client.execute(query)
-            try await client.write { try await $0.execute(query) }
-            #expect(try await client.value("SELECT count(*) FROM t", as: Int.self) == 16_002)
+            // From 3.55 on, SQLite rolls back the whole transaction after such a value, so no parts can follow.
+            let endsTransaction = sqlite3_libversion_number() >= 3_055_000
+            let result = try? await client.write { try await $0.execute(query) }
+            #expect((result == nil) == endsTransaction)
+            let count = try await client.value("SELECT count(*) FROM t", as: Int.self)
+            #expect(count == (endsTransaction ? 8001 : 16_002))
         }
     }
 }
