@@ -157,6 +157,8 @@ private final class Path: Sendable {
 
     @Test func missingMemberIsAWarningUntilItReturns() async throws {
         try await self.cluster.withMembers { nodes in
+            // A node that has not finished joining would ask to be added again.
+            for node in nodes { _ = try await node.node.waitUntilReady() }
             try await self.cluster.waitForVoters(nodes)
             let (id, others) = (try #require(nodes[2].node.status?.id), Array(nodes[..<2]))
             try await DqliteCluster(members: others.map(\.configuration.address), logger: BackupSite.logger).remove(id)
