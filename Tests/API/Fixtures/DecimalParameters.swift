@@ -32,6 +32,7 @@ func others(_ amount: Decimal, _ transaction: DqliteTransaction, _ statement: Dq
     query.bindings.append(nil)
     query.bindings.append(1.5)
     try await transaction.insert(into: "sale", columns: ["id", "amount"], rows: [(1, text)])
-    try await transaction.insert(into: "t", columns: ["a", "b", "c"], rows: (0..<10).map { ($0 + 1, $0 % 7, $0 * 100) })
+    try await transaction.insert(
+        into: "t", columns: ["a", "b", "c"], rows: (0..<10).map { ($0 + 1, $0 % 7, $0 * 100) })
     try await statement.execute(1, 2.5, DqliteMoney(cents: 1))
 }
