@@ -2,6 +2,8 @@
 
 #include "sql_functions.h"
 
+#include "json_guards.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -178,65 +180,6 @@ static void trim(sqlite3_context *context, int argument_count, sqlite3_value **a
     if (set != &first) sqlite3_free(set);
 }
 
-// MARK: json_patch
-
-/// A connection of its own, on which `json_patch` or `jsonb_patch` calls SQLite's function.
-struct patch {
-    const char *sql;
-    sqlite3 *connection;
-    sqlite3_stmt *statement;
-};
-
-/// The maximum product of the sizes of the arguments. SQLite needs about a second for it, because it searches the first
-/// object for each member of the second one.
-static const int64_t PATCH_LIMIT = (int64_t)1 << 34;
-
-static void patch(sqlite3_context *context, int count, sqlite3_value **arguments) {
-    (void)count;
-    struct patch *patch = sqlite3_user_data(context);
-    if ((int64_t)sqlite3_value_bytes(arguments[0]) * sqlite3_value_bytes(arguments[1]) > PATCH_LIMIT) {
-        sqlite3_result_error(context, "the arguments of json_patch are too large", -1);
-        return sqlite3_result_error_code(context, SQLITE_TOOBIG);
-    }
-    int result = SQLITE_OK;
-    if (patch->statement == NULL) {
-        if (patch->connection == NULL) result = sqlite3_open(":memory:", &patch->connection);
-        if (result == SQLITE_OK) {
-            result = sqlite3_prepare_v2(patch->connection, patch->sql, -1, &patch->statement, NULL);
-        }
-        if (result != SQLITE_OK) return sqlite3_result_error(context, sqlite3_errmsg(patch->connection), -1);
-    }
-    sqlite3_limit(patch->connection, SQLITE_LIMIT_LENGTH, (int)maximum_size(context));
-    sqlite3_bind_value(patch->statement, 1, arguments[0]);
-    sqlite3_bind_value(patch->statement, 2, arguments[1]);
-    result = sqlite3_step(patch->statement);
-    if (result == SQLITE_ROW) {
-        // This also copies the subtype, by which other functions recognize JSON.
-        sqlite3_result_value(context, sqlite3_column_value(patch->statement, 0));
-    } else {
-        sqlite3_result_error(context, sqlite3_errmsg(patch->connection), -1);
-        sqlite3_result_error_code(context, result);
-    }
-    sqlite3_reset(patch->statement);
-    sqlite3_clear_bindings(patch->statement);
-}
-
-static void close_patch(void *data) {
-    struct patch *patch = data;
-    sqlite3_finalize(patch->statement);
-    sqlite3_close(patch->connection);
-    sqlite3_free(patch);
-}
-
-static int register_patch(sqlite3 *connection, const char *name, const char *sql) {
-    struct patch *data = sqlite3_malloc(sizeof(struct patch));
-    if (data == NULL) return SQLITE_NOMEM;
-    *data = (struct patch){sql, NULL, NULL};
-    // Versions before 3.45 ignore the flag SQLITE_RESULT_SUBTYPE, and their header does not define it.
-    int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS | 0x1000000;
-    return sqlite3_create_function_v2(connection, name, 2, flags, data, patch, NULL, NULL, close_patch);
-}
-
 int sf_register(sqlite3 *connection, sf_is_stopped is_stopped, sf_is_taken is_taken, void *context) {
     int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS;
     int result = SQLITE_OK;
@@ -255,11 +198,5 @@ int sf_register(sqlite3 *connection, sf_is_stopped is_stopped, sf_is_taken is_ta
         result = sqlite3_create_function_v2(
             connection, names[index / 2], index % 2 + 1, flags, data, trim, NULL, NULL, sqlite3_free);
     }
-    if (result == SQLITE_OK && !is_taken(context, "json_patch")) {
-        result = register_patch(connection, "json_patch", "SELECT json_patch(?1, ?2)");
-    }
-    if (result == SQLITE_OK && sqlite3_libversion_number() >= 3045000 && !is_taken(context, "jsonb_patch")) {
-        result = register_patch(connection, "jsonb_patch", "SELECT jsonb_patch(?1, ?2)");
-    }
-    return result;
+    return result == SQLITE_OK ? sf_guard_json(connection, is_taken, context) : result;
 }

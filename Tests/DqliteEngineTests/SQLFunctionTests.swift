@@ -153,6 +153,40 @@ struct SQLFunctionTests {
         }
     }
 
+    @Test(arguments: ["json_set", "json_insert"]) func editsReturnTheSameResultsAsSQLitesOwn(name: String) throws {
+        let pair = Pair(maximumLength: 1 << 20)
+        let values = [
+            "'{}'", "'{\"a\":1,\"b\":[1]}'", "'x'", "''", "NULL", "5", "2.5", "x'7b7d'",
+            "json_object('k', json('[1]'))",
+            "json('[2]')", "'[2]' -> '$'", "'a' || char(0) || 'b'", "zeroblob(3)",
+        ]
+        let paths = ["'$.a'", "'$.c.d[0]'", "'$.b[#]'", "'$'", "'a'", "NULL", "7"]
+        var calls = ["()", "('{}')", "('{}', '$.a')"]
+        calls.append("('{}', " + (1...40).map { "'$.k\($0)', json('[\($0)]')" }.joined(separator: ", ") + ")")
+        for (value, path) in values.flatMap({ value in paths.map { (value, $0) } }) {
+            calls += ["(\(value), \(path), 1)", "('{\"a\":1,\"b\":[1]}', \(path), \(value), '$.z', '[3]')"]
+        }
+        for call in calls.map({ name + $0 }) {
+            let statements = try pair.statements(
+                "SELECT typeof(\(call)) || json_array(\(call), \(name)(\(call), '$.y', 1))")
+            #expect(Self.result(of: statements[0]) == Self.result(of: statements[1]), "\(call)")
+            for statement in statements { sqlite3_finalize(statement) }
+        }
+    }
+
+    @Test(arguments: ["json_set", "json_insert"], [".a", "[0]"])
+    func deepPathFailsAlsoInLargeDocument(name: String, step: String) throws {
+        let engine = try TestEngine()
+        let session = try engine.session()
+        let path: String = "'$.x' || replace(hex(zeroblob(2500000)), '00', '\(step)')"
+        let flat: String = "'{\"a\":[0' || replace(hex(zeroblob(500000)), '00', ',0') || ']}'"
+        for document in ["'{}'", flat] {
+            let error = failure { try session.query("SELECT \(name)(\(document), \(path), 1)") }
+            #expect(error?.message.contains("JSON path too deep") == true)
+        }
+        #expect(try session.query("SELECT \(name)(\(flat), '$.b', 7) ->> 'b'").rows == [[.integer(7)]])
+    }
+
     @Test("json_patch rejects two large objects, for which SQLite would need hours")
     func largePatch() throws {
         let engine = try TestEngine()

@@ -20,6 +20,9 @@ typedef int (*sf_is_taken)(void *context, const char *name);
 /// proportional to the sum of the sizes. `trim` with a large set of characters asks `is_stopped` whether it has to end.
 /// `json_patch` calls SQLite's function, unless its arguments are so large that it would take more than a few seconds.
 ///
+/// Before SQLite 3.53, `json_set`, `json_insert`, and their relatives get such a guard too. It refuses a path that is
+/// so deep that SQLite would overflow the stack.
+///
 /// It omits the names that are taken, because SQLite would prefer these functions to one with any number of arguments.
 ///
 /// - Returns: SQLite's result code.

@@ -29,6 +29,9 @@ package enum SQLiteVersion {
     /// ``SelfTest``.
     static let minimum: Int32 = 3_040_000
 
+    /// Whether the JSON functions of that library recurse through a JSONB value without a limit (rule 41).
+    package static var overflowsStackWithJSONB: Bool { (3_045_000..<3_053_000).contains(sqlite3_libversion_number()) }
+
     /// Returns `true` if a usual build of the oldest supported SQLite has this function or collation. Any other name
     /// may be built into one version of SQLite and missing from another.
     static func alwaysHas(_ key: DefinitionKey) -> Bool {
