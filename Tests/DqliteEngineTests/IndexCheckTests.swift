@@ -175,6 +175,49 @@ import Testing
         #expect(try TestSession.result(of: write).rowsAffected == 1)
     }
 
+    @Test(arguments: [false, true]) func statementWaitsForNoOtherTable(needsRebuild: Bool) throws {
+        let (isOpen, reached) = (DispatchGroup(), DispatchSemaphore(value: 0))
+        let gate = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in
+            reached.signal()
+            isOpen.wait()
+            call.finish(try call.argument(0))
+        }
+        let definitions = try Definitions([Definition("gate", version: 1, gate)], extensions: [])
+        let engine = try TestEngine { $0.definitions = definitions }
+        let schema = """
+            CREATE INDEX i ON item (gate(net)); INSERT INTO other VALUES (1.25), (7);
+            CREATE INDEX j ON other (round(a, \(needsRebuild ? 2 : 0)))
+            """
+        try self.load(schema, into: engine, record: definitions.record)
+        let (slow, quick) = (try engine.session(), try engine.session())
+        isOpen.enter()
+        let read = try slow.startQuery("SELECT id FROM item WHERE gate(net) = 1")
+        reached.wait()
+        let rows = try? quick.query("SELECT a FROM other WHERE round(a, 0) = 1", timeout: .seconds(5)).rows
+        isOpen.leave()
+        #expect(rows == [[.real(1.25)]])
+        #expect(try slow.rows(of: read).rows == [[.integer(8)]])
+        self.waitForCheck(of: engine)
+        #expect(try self.records(of: engine).last??.indexes == IndexRecord())
+    }
+
+    @Test func manyStatementsLeaveNoIndexUnchecked() throws {
+        let tables = (1...12).map { "t\($0)" }
+        let engine = try self.engine(
+            tables.enumerated().map { position, table in
+                "CREATE TABLE \(table) AS SELECT net FROM item; "
+                    + "CREATE INDEX \(table)_net ON \(table) (round(net, \(position % 2 * 2)))"
+            }.joined(separator: "; "))
+        let reads = try tables.suffix(8).reversed().map { table in
+            let session = try engine.session()
+            return (session, try session.startQuery("SELECT count(*) FROM \(table) WHERE round(net, 0) = 1"))
+        }
+        for (session, read) in reads { #expect(try session.rows(of: read).rows == [[.integer(8)]]) }
+        self.waitForCheck(of: engine)
+        #expect(try self.records(of: engine).last??.indexes == IndexRecord())
+        #expect(try engine.session().query("PRAGMA integrity_check").rows == [[.text("ok")]])
+    }
+
     @Test func comparisonOutlastsTheTimeLimitOfClients() throws {
         let isOpen = DispatchGroup()
         let gate = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in

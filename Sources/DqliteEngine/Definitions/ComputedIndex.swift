@@ -11,6 +11,7 @@ struct ComputedIndex {
     let name: String
     let table: String
     let root: Root
+    let sql: String
 
     /// Returns all such indexes of a database. For others, it reads only the text of the schema.
     static func all(in source: any RowSource) throws(EngineError) -> [ComputedIndex] {
@@ -21,7 +22,7 @@ struct ComputedIndex {
             usingVirtualColumns.formUnion(try Self.indexesOnVirtualColumns(of: table[1], in: source))
         }
         return objects.filter { $0[0] == "index" && (Self.hasExpression($0[4]) || usingVirtualColumns.contains($0[1])) }
-            .map { ComputedIndex(name: $0[1], table: $0[2], root: Root($0[3]) ?? 0) }
+            .map { ComputedIndex(name: $0[1], table: $0[2], root: Root($0[3]) ?? 0, sql: $0[4]) }
     }
 
     static func roots(in source: any RowSource) throws(EngineError) -> Set<Root> {

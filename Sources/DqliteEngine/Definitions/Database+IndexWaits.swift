@@ -1,51 +1,83 @@
 internal import DqliteRaft
 internal import Synchronization
 
-/// The sessions that wait for the ``IndexCheck`` of a database. Each has at most one entry.
+/// The checks of a database's indexes that are running, and the sessions that wait for them. Each session has at most
+/// one entry, and each table usually has at most one check.
 struct IndexWaits {
+    fileprivate struct Running {
+        let check: IndexCheck
+        /// The indexes on which it works now.
+        var roots: IndexLedger.Roots
+        /// Whether it has taken more than ``patienceOfWriters``.
+        var isLong = false
+    }
+
     /// The time for which a transaction with the write lock may wait for a check. Other writers wait with it.
     static let patienceOfWriters = Duration.seconds(1)
 
-    /// The check that is running.
-    fileprivate var check: IndexCheck?
-    /// Whether that check has taken more than ``patienceOfWriters``.
-    fileprivate(set) var isLong = false
+    fileprivate var running: [Running] = []
+    /// Whether a check has found an index sound since the last entry that a check has written.
+    var needsRecord = false
     /// Increases whenever a session that would have waited has to decide again.
     fileprivate(set) var progress: UInt64 = 0
     fileprivate var tickets: [UInt64: UInt64] = [:]
+
+    /// Returns `true` if a check works on one of these indexes, and has taken more than ``patienceOfWriters``.
+    func isLong(for roots: IndexLedger.Roots) -> Bool {
+        self.running.contains { $0.isLong && !$0.roots.isDisjoint(with: roots) }
+    }
+
+    fileprivate mutating func change(_ check: IndexCheck, _ body: (inout Running) -> Void) {
+        if let position = self.running.firstIndex(where: { $0.check === check }) { body(&self.running[position]) }
+    }
 }
 
 extension Database {
     /// Checks the unchecked indexes, unless that has begun. If this node is not the leader, the check ends at once.
-    func beginIndexCheck() {
+    ///
+    /// - Parameter needed: The indexes that a statement waits for. If no check works on them, another one begins.
+    func beginIndexCheck(for needed: IndexLedger.Roots = []) {
         let check = self.indexWaits.withLock { waits -> IndexCheck? in
-            guard waits.check == nil else { return nil }
-            waits.check = IndexCheck(of: self)
-            return waits.check
+            guard waits.running.allSatisfy({ !needed.isEmpty && $0.roots.isDisjoint(with: needed) }) else { return nil }
+            let wanted: ComputedIndex.Root? = needed.min()
+            let check = IndexCheck(of: self, for: wanted)
+            waits.running.append(IndexWaits.Running(check: check, roots: wanted.map { [$0] } ?? []))
+            return check
         }
         guard let check else { return }
         self.parts.clock.schedule(check, at: self.parts.clock.now + IndexWaits.patienceOfWriters)
         check.begin()
     }
 
-    /// Calls ``DatabaseSession/transferEnded(_:)`` when the check has got further than `progress`.
-    func awaitIndexes(after progress: UInt64, for session: any DatabaseSession, _ ticket: UInt64) {
+    /// Calls ``DatabaseSession/transferEnded(_:)`` when the checks have got further than `progress`.
+    func awaitIndexes(
+        _ needed: IndexLedger.Roots, after progress: UInt64, for session: any DatabaseSession, _ ticket: UInt64
+    ) {
         let waits = self.indexWaits.withLock { waits in
             if waits.progress == progress { waits.tickets[session.number] = ticket }
             return waits.progress == progress
         }
-        if waits { self.beginIndexCheck() } else { session.transferEnded(ticket) }
+        if waits { self.beginIndexCheck(for: needed) } else { session.transferEnded(ticket) }
     }
 
-    func indexCheckHasProgressed() { self.wakeIndexWaiters { _ in } }
+    func indexCheck(_ check: IndexCheck, worksOn roots: IndexLedger.Roots) {
+        self.wakeIndexWaiters { $0.change(check) { $0.roots = roots } }
+    }
 
-    func indexCheckIsLong(_ check: IndexCheck) { self.wakeIndexWaiters { if $0.check === check { $0.isLong = true } } }
+    func indexCheckIsLong(_ check: IndexCheck) { self.wakeIndexWaiters { $0.change(check) { $0.isLong = true } } }
 
-    func indexCheckHasEnded() {
-        self.wakeIndexWaiters { waits in
-            waits.check = nil
-            waits.isLong = false
+    /// Returns `false` if another check remains for the other tables. This one must then end.
+    func indexCheckRemainsAlone(_ check: IndexCheck) -> Bool {
+        self.indexWaits.withLock { waits in
+            if waits.running.count == 1 { return true }
+            // Otherwise, two checks could each leave the rest to the other one.
+            waits.running.removeAll { $0.check === check }
+            return false
         }
+    }
+
+    func indexCheckHasEnded(_ check: IndexCheck) {
+        self.wakeIndexWaiters { $0.running.removeAll { $0.check === check } }
     }
 
     private func wakeIndexWaiters(after change: (inout IndexWaits) -> Void) {

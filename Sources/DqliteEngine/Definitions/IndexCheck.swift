@@ -1,11 +1,15 @@
 internal import DqliteProtocol
 internal import DqliteRaft
+internal import Synchronization
 
 /// Compares the unchecked indexes of a database with their tables, and rebuilds those that differ (rule 67).
 ///
 /// It runs on the leader, in its own session. Each step is a request, whose result counts only when the data that it
 /// has seen or written is committed. A comparison needs no write lock, because no statement changes these indexes.
 /// Only if the writers to other tables cost it its snapshot, it is repeated with the lock.
+///
+/// A statement that needs an index on which no check works begins another one, so it never waits for other tables. Each
+/// check finishes the table of that index first. The last check that remains takes all other tables.
 ///
 /// @unchecked: the steps run one after the other, and the session synchronizes each with the next one.
 final class IndexCheck: AlarmTarget, @unchecked Sendable {
@@ -35,22 +39,29 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
     private let database: Database
     private let ledger: IndexLedger
     private let era: UInt64
+    /// The index that a statement waits for, or `nil` if there is none.
+    private let wanted: ComputedIndex.Root?
+    private let start: Instant
     private var session: EngineSession?
     private var step = Step.list
     private var stepStart: Instant
-    /// The indexes without a verdict, and those that wait for their rebuild.
-    private var pending: [ComputedIndex] = []
-    /// The indexes that have to be compared again, because the problems of others have ended their comparison.
-    private var postponed: [ComputedIndex] = []
+    /// The indexes of the current table, and whether it is their turn to be rebuilt.
+    private var table: (indexes: [ComputedIndex], mayRebuild: Bool) = ([], true)
+    /// The indexes of the tables that have yet to be compared, and of those that wait for a rebuild.
+    private var uncompared: ArraySlice<[ComputedIndex]> = []
+    private var postponed: ArraySlice<[ComputedIndex]> = []
+    /// All computed indexes, so that a step need not read the whole schema again.
+    private var schema: (overlay: UInt64, version: Int32, indexes: [ComputedIndex.Root: ComputedIndex])?
     /// The findings of the current step.
     private var found: (sound: IndexLedger.Roots, differing: IndexLedger.Roots) = ([], [])
-    private var needsRecord = false
 
-    init(of database: Database) {
+    init(of database: Database, for wanted: ComputedIndex.Root?) {
         self.database = database
         self.ledger = database.definitions.indexes
         self.era = self.ledger.verdicts.era
-        self.stepStart = database.parts.clock.now
+        self.wanted = wanted
+        self.start = database.parts.clock.now
+        self.stepStart = self.start
     }
 
     func alarm(for _: UInt64?, now _: Instant) { self.database.indexCheckIsLong(self) }
@@ -80,23 +91,37 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
             self.fail(because: error)
         }
         if let step = self.nextStep() {
-            self.database.indexCheckHasProgressed()
+            self.database.indexCheck(self, worksOn: Set(self.table.indexes.map(\.root)))
             return self.run(step)
         }
         self.session.take()?.close {}
-        self.database.indexCheckHasEnded()
+        self.database.indexCheckHasEnded(self)
     }
 
     private func nextStep() -> Step? {
         let verdicts = self.ledger.verdicts
         guard verdicts.era == self.era, self.database.isLeading else { return nil }
-        if self.pending.isEmpty { self.pending = exchange(&self.postponed, with: []) }
-        // A rebuild makes open snapshots useless for all later verdicts, so the comparisons come first.
-        let unknown = self.pending.filter { !verdicts.differing.contains($0.root) }
-        if let first = unknown.first { return .compare(unknown.filter { $0.table == first.table }, locks: false) }
-        if let first = self.pending.first { return .rebuild(first) }
+        while true {
+            // Another check may have settled some.
+            self.table.indexes.removeAll { index in
+                verdicts.sound.contains(index.root)
+                    || verdicts.failures[index.root].map { $0.retry.map { $0 > self.start } ?? true } == true
+            }
+            // The problems of one index can end the comparison of the others, so these come after its rebuild.
+            if let differing = self.table.indexes.first(where: { verdicts.differing.contains($0.root) }) {
+                if self.table.mayRebuild { return .rebuild(differing) }
+                self.postponed.append(exchange(&self.table.indexes, with: []))
+            }
+            if !self.table.indexes.isEmpty { return .compare(self.table.indexes, locks: false) }
+            guard self.database.indexCheckRemainsAlone(self) else { return nil }
+            // A rebuild makes open snapshots useless for all later verdicts, so the comparisons come first.
+            self.table.mayRebuild = self.uncompared.isEmpty
+            guard let next = self.uncompared.popFirst() ?? self.postponed.popFirst() else { break }
+            self.table.indexes = next
+        }
         // A write would outdate the snapshot of a deferred transaction. The next entry carries the record anyway.
-        return exchange(&self.needsRecord, with: false) && !self.database.hasDeferredTransaction ? .record : nil
+        let needsRecord: Bool = self.database.indexWaits.withLock { exchange(&$0.needsRecord, with: false) }
+        return needsRecord && !self.database.hasDeferredTransaction ? .record : nil
     }
 
     // MARK: Steps
@@ -106,13 +131,12 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         switch self.step {
         case .list:
             let unchecked = try connection.indexes?.unchecked(on: connection) ?? []
-            let (failures, now) = (self.ledger.verdicts.failures, self.stepStart)
-            self.pending = try ComputedIndex.all(in: connection).filter { index in
-                unchecked.contains(index.root)
-                    && failures[index.root].map { $0.retry.map { $0 <= now } ?? false } ?? true
-            }
+            let all: [ComputedIndex.Root: ComputedIndex] = try self.allIndexes(on: connection)
+            var tables = Dictionary(grouping: unchecked.sorted().compactMap { all[$0] }, by: \.table)
+            self.table.indexes = self.wanted.flatMap { all[$0] }.flatMap { tables.removeValue(forKey: $0.table) } ?? []
+            self.uncompared = tables.values.sorted { $0[0].root < $1[0].root }[...]
             // The record can name an index that no longer exists, if the commit of its DROP could not read the schema.
-            self.found.sound = unchecked.subtracting(try ComputedIndex.roots(in: connection))
+            self.found.sound = unchecked.subtracting(all.keys)
         case .compare(let indexes, _): try self.compare(self.current(indexes, on: connection), on: connection)
         case .rebuild(let index):
             self.ledger.changeVerdicts { $0.hasRebuilt = true }
@@ -126,9 +150,19 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
 
     /// Returns the indexes with their present names. It counts the dropped ones as sound.
     private func current(_ indexes: [ComputedIndex], on connection: Connection) throws(EngineError) -> [ComputedIndex] {
-        let current = try ComputedIndex.all(in: connection).filter { new in indexes.contains { $0.root == new.root } }
+        let all: [ComputedIndex.Root: ComputedIndex] = try self.allIndexes(on: connection)
+        let current: [ComputedIndex] = indexes.compactMap { all[$0.root] }
         self.found.sound = Set(indexes.map(\.root)).subtracting(current.map(\.root))
         return current
+    }
+
+    private func allIndexes(on connection: Connection) throws(EngineError) -> [ComputedIndex.Root: ComputedIndex] {
+        // A new overlay can reach the same version with other changes.
+        let (overlay, version) = (self.database.generation, try connection.schemaVersion())
+        if let schema = self.schema, (schema.overlay, schema.version) == (overlay, version) { return schema.indexes }
+        let indexes = Dictionary(try ComputedIndex.all(in: connection).map { ($0.root, $0) }) { first, _ in first }
+        self.schema = (overlay, version, indexes)
+        return indexes
     }
 
     private func compare(_ indexes: [ComputedIndex], on connection: Connection) throws(EngineError) {
@@ -150,7 +184,7 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
             }
             self.found.differing = Set(named.map(\.root))
             for index in indexes where !self.found.differing.contains(index.root) {
-                let isSound = try IndexRows(index.name, in: connection).hasRightCount()
+                let isSound = try IndexRows(index.name, of: table, sql: index.sql, in: connection).hasRightCount()
                 if isSound { self.found.sound.insert(index.root) } else { self.found.differing.insert(index.root) }
             }
         } catch {
@@ -167,19 +201,14 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         self.ledger.changeVerdicts(of: self.era) { verdicts in
             verdicts.sound.formUnion(sound)
             if !verdicts.hasRebuilt { verdicts.alwaysSound.formUnion(sound) }
-            verdicts.differing = verdicts.differing.union(differing).subtracting(sound)
+            verdicts.differing.subtract(sound)
+            // Another check may have rebuilt an index meanwhile.
+            verdicts.differing.formUnion(differing.filter { [sound = verdicts.sound] in !sound.contains($0) })
             for root in sound.union([Self.allIndexes]) { verdicts.failures[root] = nil }
         }
-        self.needsRecord = self.needsRecord || !sound.isEmpty
-        self.pending.removeAll { sound.contains($0.root) }
-        switch self.step {
-        case .compare(let indexes, _):
-            let open = indexes.filter { !sound.contains($0.root) && !differing.contains($0.root) }
-            self.pending.removeAll { index in open.contains { $0.root == index.root } }
-            self.postponed += open
-        case .rebuild(let index):
+        if !sound.isEmpty { self.database.indexWaits.withLock { $0.needsRecord = true } }
+        if case .rebuild(let index) = self.step {
             self.database.parts.events(.session(.indexRebuilt(database: self.database.name, index: index.name)))
-        case .list, .record: break
         }
     }
 
@@ -187,14 +216,14 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         let indexes: [ComputedIndex]
         switch self.step {
         case .list:
-            self.pending = []
+            (self.table.indexes, self.uncompared) = ([], [])
             return self.refuse(Self.allIndexes, named: "an index", because: cause)
         case .compare(let compared, _): indexes = compared
         case .rebuild(let index): indexes = [index]
         case .record: return
         }
         for index in indexes {
-            self.pending.removeAll { $0.root == index.root }
+            self.table.indexes.removeAll { $0.root == index.root }
             self.refuse(index.root, named: "the index \(index.name.debugDescription)", because: cause)
         }
     }

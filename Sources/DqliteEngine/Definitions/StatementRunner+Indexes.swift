@@ -43,7 +43,7 @@ extension StatementRunner {
             if let (error, retry) = failures[root], retry.map({ now < $0 }) ?? true { throw error }
         }
         if connection.hasSnapshot {
-            let blocksWriters = connection.isWriting && self.database.indexWaits.withLock { $0.isLong }
+            let blocksWriters = connection.isWriting && self.database.indexWaits.withLock { $0.isLong(for: needed) }
             guard !blocksWriters, indexes.canBeCleared(needed, on: connection, overlay: self.database.generation) else {
                 throw EngineError(
                     code: FailureCode.busySnapshot,
@@ -53,7 +53,7 @@ extension StatementRunner {
         }
         self.releaseWriteLockUnlessWriting()
         self.running.stage = .writeLock
-        return .awaitsIndexes(progress: progress)
+        return .awaitsIndexes(needed, progress: progress)
     }
 
     /// Throws an error if a read has used an index that became unchecked just before its snapshot opened.

@@ -19,9 +19,14 @@ struct IndexRows {
             WHERE t.type = 'table' AND i.type = 'index' AND i.name = \(name.quoted(with: "'"))
             """
         let object: [String] = try database.texts(of: query).first ?? ["", ""]
-        let columns: [[String]] = try database.texts(of: "PRAGMA table_xinfo(\(object[0].quoted()))")
+        try self.init(name, of: object[0], sql: object[1], in: database)
+    }
+
+    /// - Parameter sql: The statement that has created the index.
+    init(_ name: String, of table: String, sql: String, in database: any RowSource) throws(EngineError) {
+        let columns: [[String]] = try database.texts(of: "PRAGMA table_xinfo(\(table.quoted()))")
         let parts: [[String]] = try database.texts(of: "PRAGMA index_xinfo(\(name.quoted()))")
-        let indexes: [[String]] = try database.texts(of: "PRAGMA index_list(\(object[0].quoted()))")
+        let indexes: [[String]] = try database.texts(of: "PRAGMA index_list(\(table.quoted()))")
         // The number of an expression is -2, and that of the rowid is -1. Virtual columns are hidden with the kind 2.
         let computed: [String] = ["-2"] + columns.filter { $0[6] == "2" }.map { $0[0] }
         let rowID: String? = ["rowid", "_rowid_", "oid"].first { alias in
@@ -30,8 +35,8 @@ struct IndexRows {
         let primaryKey: [String]? = parts.contains { $0[1] == "-1" } ? nil : indexes.first { $0[3] == "pk" }
         self.database = database
         self.name = name
-        self.table = object[0]
-        self.condition = SchemaText(object[1]).index?.condition
+        self.table = table
+        self.condition = SchemaText(sql).index?.condition
         self.withoutIndex = primaryKey.map { "INDEXED BY " + $0[1].quoted() } ?? "NOT INDEXED"
         self.copied = parts.filter { !computed.contains($0[1]) }.compactMap { $0[1] == "-1" ? rowID : $0[2].quoted() }
         self.hasComputedKey = parts.contains { computed.contains($0[1]) }

@@ -579,9 +579,9 @@ extension EngineSession: Job {
             case .transfer: self.database.awaitTransfer(for: self, ticket)
             }
             return nil
-        case .awaitsIndexes(let progress):
+        case .awaitsIndexes(let needed, let progress):
             guard let ticket = self.change({ $0.awaitCommit(isDone: false) }) else { return .proceed(nil) }
-            self.database.awaitIndexes(after: progress, for: self, ticket)
+            self.database.awaitIndexes(needed, after: progress, for: self, ticket)
             return nil
         case .finished(let response):
             self.change { $0.finish() }

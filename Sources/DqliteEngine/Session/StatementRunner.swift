@@ -18,8 +18,8 @@ final class StatementRunner: @unchecked Sendable {
         /// Continue the operation in another place.
         case moves(SlicePlace)
         case waits(Wait)
-        /// Wait until the check of the indexes has got further than this. The statement has not run yet.
-        case awaitsIndexes(progress: UInt64)
+        /// Wait until the check of these indexes has got further than `progress`. The statement has not run yet.
+        case awaitsIndexes(IndexLedger.Roots, progress: UInt64)
 
         /// Whether the operation continues only when a thread is free, or much later.
         var givesUpThread: Bool {
