@@ -79,7 +79,7 @@ struct CSVImport {
     private func store(_ first: [CSVRow], andRestOf file: inout CSVFile, in session: ShellSession)
         async throws(ScriptFailure) -> [String]
     {
-        let layout: CSVLayout = try await self.layout(for: first, in: session)
+        let (layout, isNew) = try await self.layout(for: first, in: session)
         if let line = file.lineOfDecimalComma, layout.columns[0].kind != .number {
             throw ScriptFailure(
                 "the row has a comma, unlike the first one; if the comma is a part of the cell, add --separator ';'",
@@ -123,6 +123,8 @@ struct CSVImport {
         ]
         if converter.notation == .comma { facts.append("decimal comma") }
         var report: [String] = ["\(count) \(count == 1 ? "row" : "rows") imported (\(facts.joined(separator: ", ")))"]
+        // The name may be misspelled.
+        if isNew { report.append("created the table \(SQLLiteral.name(self.table))") }
         if let top = layout.titles.first, let bottom = layout.titles.last {
             report.append("skipped the title in \(ScriptFailure.lines(top, bottom))")
         }
@@ -141,22 +143,25 @@ struct CSVImport {
     }
 
     /// Creates the table if it does not exist.
-    private func layout(for rows: [CSVRow], in session: ShellSession) async throws(ScriptFailure) -> CSVLayout {
+    private func layout(for rows: [CSVRow], in session: ShellSession) async throws(ScriptFailure) -> (
+        CSVLayout, isNew: Bool
+    ) {
         let columns = try await session.texts(
             "SELECT name, type FROM pragma_table_xinfo(\(self.table)) WHERE hidden = 0"
         )
         .enumerated().map { CSVLayout.Column(name: $1[0], type: $1[1], cell: $0) }
         let followsSkipped: Bool = self.rowsToSkip > 0
         guard columns.isEmpty else {
-            return try CSVLayout(
+            let layout = try CSVLayout(
                 columns: columns, firstRows: rows, hasHeader: self.hasHeader, followsSkipped: followsSkipped)
+            return (layout, false)
         }
         let layout = try CSVLayout(newTableFor: rows, hasHeader: self.hasHeader, followsSkipped: followsSkipped)
         let definitions = layout.columns.map { SQLLiteral.name($0.name) + " TEXT" }.joined(separator: ", ")
         try await session.execute(
             DqliteQuery(unsafeSQL: "CREATE TABLE \(SQLLiteral.name(self.table)) (\(definitions))"),
             at: "line \((layout.header ?? rows[0]).line)")
-        return layout
+        return (layout, true)
     }
 
     /// If the rows of the table refer to each other, their order must not matter, so the commit checks the keys.

@@ -366,7 +366,10 @@ actor ScriptRunner {
         case .read:
             guard arguments.count == 1 else { throw ScriptFailure("write .read FILE, with quotes if it has spaces") }
             try await self.read(arguments[0])
-        case .dump: try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
+        case .dump:
+            // An empty dump would pass for a backup.
+            if !self.isInTransaction, await !self.databaseExists() { throw ScriptFailure(self.absence) }
+            try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
         case .import:
             let file = try CSVImport(arguments: arguments, formatter: self.formatter)
             try await self.timed { () async throws(ScriptFailure) in try await file.run(in: self.session) }
