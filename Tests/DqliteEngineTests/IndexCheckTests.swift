@@ -218,6 +218,25 @@ import Testing
         #expect(try engine.session().query("PRAGMA integrity_check").rows == [[.text("ok")]])
     }
 
+    @Test func rebuildsDoNotExceedTheTimeLimitInTheQueue() throws {
+        let slow = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in
+            _ = DispatchSemaphore(value: 0).wait(timeout: .now() + .milliseconds(20))
+            call.finish(try call.argument(0))
+        }
+        let definitions = try Definitions([Definition("gate", version: 1, slow)], extensions: [])
+        let engine = try TestEngine { ($0.definitions, $0.writeTimeout) = (definitions, .milliseconds(100)) }
+        let tables = (1...12).map { "t\($0)" }
+        let schema = tables.map {
+            "CREATE TABLE \($0) AS SELECT 1.25 AS a; CREATE INDEX i\($0) ON \($0) (gate(round(a, 2)))"
+        }
+        try self.load(schema.joined(separator: "; "), into: engine, record: definitions.record)
+        let reads = try tables.map { table in
+            let session = try engine.session()
+            return (session, try session.startQuery("SELECT a FROM \(table) WHERE gate(round(a, 0)) = 1"))
+        }
+        for (session, read) in reads { #expect(try session.rows(of: read).rows == [[.real(1.25)]]) }
+    }
+
     @Test func comparisonOutlastsTheTimeLimitOfClients() throws {
         let isOpen = DispatchGroup()
         let gate = Definition.Body.scalar(argumentCount: 1, isDeterministic: true) { call in

@@ -16,15 +16,19 @@ struct IndexWaits {
     static let patienceOfWriters = Duration.seconds(1)
 
     fileprivate var running: [Running] = []
+    /// The checks that need the write lock. Only the first one asks for it, because the others would exceed their time
+    /// limit in its queue.
+    fileprivate var writers: [IndexCheck] = []
     /// Whether a check has found an index sound since the last entry that a check has written.
     var needsRecord = false
     /// Increases whenever a session that would have waited has to decide again.
     fileprivate(set) var progress: UInt64 = 0
     fileprivate var tickets: [UInt64: UInt64] = [:]
 
-    /// Returns `true` if a check works on one of these indexes, and has taken more than ``patienceOfWriters``.
-    func isLong(for roots: IndexLedger.Roots) -> Bool {
-        self.running.contains { $0.isLong && !$0.roots.isDisjoint(with: roots) }
+    /// Returns `true` if a transaction with the write lock must not wait for these indexes, because a check needs that
+    /// lock, or because theirs has taken more than ``patienceOfWriters``.
+    func blocksWriters(waitingFor roots: IndexLedger.Roots) -> Bool {
+        !self.writers.isEmpty || self.running.contains { $0.isLong && !$0.roots.isDisjoint(with: roots) }
     }
 
     fileprivate mutating func change(_ check: IndexCheck, _ body: (inout Running) -> Void) {
@@ -65,6 +69,23 @@ extension Database {
     }
 
     func indexCheckIsLong(_ check: IndexCheck) { self.wakeIndexWaiters { $0.change(check) { $0.isLong = true } } }
+
+    /// Returns `false` if the check has to wait for a call of ``IndexCheck/takeTurn()``.
+    func indexCheckMayWrite(_ check: IndexCheck) -> Bool {
+        var isFirst = false
+        self.wakeIndexWaiters { waits in
+            waits.writers.append(check)
+            isFirst = waits.writers.count == 1
+        }
+        return isFirst
+    }
+
+    func indexCheckHasWritten() {
+        self.indexWaits.withLock { waits in
+            waits.writers.removeFirst()
+            return waits.writers.first
+        }?.takeTurn()
+    }
 
     /// Returns `false` if another check remains for the other tables. This one must then end.
     func indexCheckRemainsAlone(_ check: IndexCheck) -> Bool {

@@ -21,6 +21,14 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
         /// Changes a page, so that an entry carries the new record.
         case record
 
+        /// Whether the step keeps the write lock for long.
+        var takesTurn: Bool {
+            switch self {
+            case .rebuild, .compare(_, locks: true): true
+            case .list, .compare, .record: false
+            }
+        }
+
         /// A statement that does nothing, but gets the write lock if the step needs it. Operators see the comment.
         var sql: String {
             switch self {
@@ -75,12 +83,18 @@ final class IndexCheck: AlarmTarget, @unchecked Sendable {
 
     private func run(_ step: Step) {
         self.step = step
+        if !step.takesTurn || self.database.indexCheckMayWrite(self) { self.takeTurn() }
+    }
+
+    /// Begins the current step.
+    func takeTurn() {
         self.stepStart = self.database.parts.clock.now
         self.found = ([], [])
-        self.session?.run(step.sql, for: self, sink: ReplacementSink { self.stepHasEnded($0) })
+        self.session?.run(self.step.sql, for: self, sink: ReplacementSink { self.stepHasEnded($0) })
     }
 
     private func stepHasEnded(_ result: Result<Void, EngineError>) {
+        if self.step.takesTurn { self.database.indexCheckHasWritten() }
         switch result {
         case .success: self.acceptFindings()
         case .failure(let error):

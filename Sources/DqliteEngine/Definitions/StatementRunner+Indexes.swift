@@ -43,7 +43,8 @@ extension StatementRunner {
             if let (error, retry) = failures[root], retry.map({ now < $0 }) ?? true { throw error }
         }
         if connection.hasSnapshot {
-            let blocksWriters = connection.isWriting && self.database.indexWaits.withLock { $0.isLong(for: needed) }
+            let blocksWriters =
+                connection.isWriting && self.database.indexWaits.withLock { $0.blocksWriters(waitingFor: needed) }
             guard !blocksWriters, indexes.canBeCleared(needed, on: connection, overlay: self.database.generation) else {
                 throw EngineError(
                     code: FailureCode.busySnapshot,
