@@ -36,6 +36,8 @@ struct search {
     // The most helpful error so far. It explains the failure if the search finds no leader.
     struct dqlc_error reason;
     bool has_response;
+    // The probe whose node has said why it helps to elect no leader. That is the best reason.
+    const struct probe *waiting;
 };
 
 static void forget_responses(struct probe *probe) {
@@ -210,13 +212,19 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
         return client->error.code;
     }
     bool has_responded = status == DQLITE_CLIENT_LEADER_CHANGED;
-    if (has_responded || !search->has_response) {
+    const Dqlite__Response *leader = has_responded ? probe->responses[ASK_LEADER] : NULL;
+    const Dqlite__ServerResponse *server =
+        leader && leader->body_case == DQLITE__RESPONSE__BODY_SERVER ? leader->server : NULL;
+    if (search->waiting == probe) search->waiting = NULL;
+    if (server && server->wait_reason[0]) {
+        dqlc_fail(&search->reason, status, "%s: %s", probe->address, server->wait_reason);
+        search->waiting = probe;
+    } else if (!search->waiting && (has_responded || !search->has_response)) {
         dqlc_fail(&search->reason, status, "%s: %s", probe->address, error.message);
-        search->has_response = has_responded;
     }
+    search->has_response |= has_responded;
     if (has_responded) {
-        const Dqlite__Response *leader = probe->responses[ASK_LEADER];
-        if (leader->body_case == DQLITE__RESPONSE__BODY_SERVER) follow(search, leader->server->address);
+        if (server) follow(search, server->address);
         forget_responses(probe);
         probe->backoff = 0;
         probe->until = dqlc_now() + dqlc_jitter(client, client->options[DQLITE_CLIENT_POLL_INTERVAL_MS]);

@@ -5883,7 +5883,7 @@ const ProtobufCMessageDescriptor dqlite__resume_session_request__descriptor =
   (ProtobufCMessageInit) dqlite__resume_session_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__server_response__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__server_response__field_descriptors[3] =
 {
   {
     "server_id",
@@ -5909,15 +5909,28 @@ static const ProtobufCFieldDescriptor dqlite__server_response__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "wait_reason",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ServerResponse, wait_reason),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__server_response__field_indices_by_name[] = {
   1,   /* field[1] = address */
   0,   /* field[0] = server_id */
+  2,   /* field[2] = wait_reason */
 };
 static const ProtobufCIntRange dqlite__server_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__server_response__descriptor =
 {
@@ -5927,7 +5940,7 @@ const ProtobufCMessageDescriptor dqlite__server_response__descriptor =
   "Dqlite__ServerResponse",
   "dqlite",
   sizeof(Dqlite__ServerResponse),
-  2,
+  3,
   dqlite__server_response__field_descriptors,
   dqlite__server_response__field_indices_by_name,
   1,  dqlite__server_response__number_ranges,
@@ -6792,7 +6805,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[33] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[35] =
 {
   {
     "server_id",
@@ -7190,8 +7203,33 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[33]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewed",
+    43,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, renewed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "access_settings",
+    44,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_access_settings),
+    offsetof(Dqlite__NodeReport, access_settings),
+    &dqlite__leader_setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
+  34,   /* field[34] = access_settings */
   1,   /* field[1] = address */
   9,   /* field[9] = applied_index */
   16,   /* field[16] = backup_age_ms */
@@ -7216,6 +7254,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   11,   /* field[11] = problem */
   4,   /* field[4] = program_version */
   23,   /* field[23] = removed */
+  33,   /* field[33] = renewed */
   22,   /* field[22] = security_warning */
   0,   /* field[0] = server_id */
   7,   /* field[7] = serving */
@@ -7231,7 +7270,7 @@ static const ProtobufCIntRange dqlite__node_report__number_ranges[3 + 1] =
   { 1, 0 },
   { 30, 25 },
   { 40, 30 },
-  { 0, 33 }
+  { 0, 35 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -7241,7 +7280,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  33,
+  35,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   3,  dqlite__node_report__number_ranges,

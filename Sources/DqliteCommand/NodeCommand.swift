@@ -29,9 +29,15 @@ struct NodeCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup var flags: SettingFlags<AllSettings>
+    @Flag(
+        help: """
+            Only check the settings and the files that they name, and exit. This changes nothing, and works beside a \
+            running node.
+            """)
+    var check = false
     private var settings = NodeSettings.program
 
-    private enum CodingKeys: CodingKey { case flags }
+    private enum CodingKeys: CodingKey { case flags, check }
 
     mutating func validate() throws {
         do {
@@ -55,7 +61,11 @@ struct NodeCommand: AsyncParsableCommand {
         let output = DqliteLogOutput(descriptor: STDOUT_FILENO)
         defer { output.flush() }
         do {
-            async let announced: Void = Self.announce(node, on: output)
+            if self.check {
+                try await node.check()
+                return output.write("The settings are valid.\n")
+            }
+            async let announced: Void = Self.announce(node, on: output, logger: logger)
             try await group.run()
             _ = try? await announced
         } catch {
@@ -76,7 +86,11 @@ struct NodeCommand: AsyncParsableCommand {
         return variables
     }
 
-    private static func announce(_ node: DqliteNode, on output: DqliteLogOutput) async throws {
+    private static func announce(_ node: DqliteNode, on output: DqliteLogOutput, logger: Logger) async throws {
+        try await node.waitUntilStarted()
+        if let socket = Self.environment["NOTIFY_SOCKET"], !Systemd.reportStart(to: socket) {
+            logger.warning("Cannot tell systemd that the node has started", metadata: ["socket": "\(socket)"])
+        }
         let address = try await node.waitUntilReady()
         guard let id = node.status?.id else { return }
         output.write("READY id=\(id) pid=\(getpid()) address=\(address)\n")

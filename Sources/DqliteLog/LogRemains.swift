@@ -33,6 +33,16 @@ package struct LogRemains: Sendable {
     /// The readable cluster configurations, oldest first.
     package var configurations: [StoredConfiguration] { self.stored.elements }
 
+    /// The state that the node has saved beside its log, or `nil` if that cannot be read.
+    package private(set) var witnessState: WitnessState?
+
+    /// The pre-vote that tells the other voters how much these remains can have, or `nil` if that is not known.
+    package var answer: DqliteRaft.RequestVote? {
+        let last: EntryMap? = self.runs.last?.map
+        return self.witnessState?.answer(endingAt: (last?.lastTerm ?? .zero, last?.lastIndex ?? .zero), in: self.term)
+    }
+
+    private var term = Term.zero
     private var stored = StoredConfigurations()
     private var logID: UInt64 = 0
     private var segments: [UInt64: (file: any LogFile, end: Int)] = [:]
@@ -85,6 +95,9 @@ package struct LogRemains: Sendable {
         let names = Set((try? fileSystem.names()) ?? [])
         let terms = try? TermFiles(fileSystem: fileSystem, existing: names)
         let manifests = try? TwinFiles<LogManifest>(fileSystem: fileSystem, existing: names)
+        self.term = terms?.state.term ?? .zero
+        self.witnessState = (try? TwinFiles<WitnessRecord>(fileSystem: fileSystem, existing: names))?.content
+            .map(WitnessState.init)
         let found = Self.segments(among: names, in: fileSystem)
         let ids = found.compactMap(\.header?.logID)
         var manifest = manifests?.content

@@ -1,6 +1,6 @@
 internal import DqliteFiles
 internal import DqliteProtocol
-internal import DqliteRaft
+package import DqliteRaft
 internal import DqliteThreads
 
 /// The two files that contain the ``WitnessState`` (rule 47). The first save creates them.
@@ -35,6 +35,15 @@ struct WitnessFiles: Sendable {
             throw error
         }
         self.files = started
+    }
+}
+
+extension Log {
+    /// Replaces the saved state in the directory of a log that is closed.
+    package static func save(_ state: WitnessState, inDirectory path: String) throws {
+        let directory = try LogDirectory(path)
+        var files = try WitnessFiles(fileSystem: directory, existing: Set(try directory.names()))
+        try files.save(state)
     }
 }
 
@@ -112,19 +121,19 @@ extension WitnessRecord: TwinContent {
             clusterCreated: state.cluster?.created ?? 0, clusterNumber: state.cluster?.number ?? 0,
             directoryID: state.directory?.rawValue ?? 0, pulse: state.pulse, needsWitness: state.needsWitness,
             commitIndex: state.commitIndex.rawValue, directories: state.sightings.directoryBytes,
-            pulses: state.sightings.pulseBytes, terms: state.terms.bytes)
+            pulses: state.pulseBytes, terms: state.terms.bytes)
     }
 }
 
 extension WitnessState {
-    fileprivate init(_ record: WitnessRecord) {
+    init(_ record: WitnessRecord) {
         self.init()
         self.cluster = ClusterID(created: record.clusterCreated, number: record.clusterNumber)
         self.directory = DirectoryID(rawValue: record.directoryID)
         self.pulse = record.pulse
         self.needsWitness = record.needsWitness
         self.commitIndex = LogIndex(record.commitIndex)
-        self.sightings = [Sighting](directories: record.directories, pulses: record.pulses)
+        self.decode(directories: record.directories, pulses: record.pulses)
         self.terms = TermTable(bytes: record.terms)
     }
 }

@@ -15,6 +15,8 @@ package struct DataReport: Hashable, Sendable {
     package var isDamaged = false
     /// Whether the sender knows that its data directory has lost entries or votes.
     package var isRestored = false
+    /// Whether the log of the sender is damaged. Its pre-vote only says where the readable entries end.
+    package var hasLostLog = false
     package var repair = Repair.undecided
     /// The latest state in which the sender has seen each member's data directory. A receiver that is behind its own
     /// sighting has lost data.
@@ -34,6 +36,9 @@ package struct DataReport: Hashable, Sendable {
     /// Whether the leader asks this follower to store entries although it cannot reserve disk space for their pages.
     /// The leader does so if they hold up a deletion that would free space, or the first entry of its term (rule 21).
     package var urges = false
+    /// Whether the sender checks the permissions of clients, and could lead. A leader also says so for any such voter
+    /// (rule 49). Raft only carries this.
+    package var hasPermissions = false
 
     package init() {}
 }

@@ -20,6 +20,9 @@ package struct Moves: Hashable, Sendable {
 
     package init() {}
 
+    /// Creates the moves of a directory of which only the newest one is known.
+    package init(endingWith move: Move?) { self.list = move.map { [$0] } ?? [] }
+
     /// Decodes little-endian words, of which the first is the oldest move.
     package init(bytes: [UInt8]) {
         self.list = stride(from: 8, through: bytes.count, by: 8).map { end in

@@ -15,8 +15,12 @@ extension Raft {
     }
 
     /// The healthy voter that could take over from this leader now, or `nil` if there is none.
-    package var healthySuccessor: NodeID? {
-        self.leadership?.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead && self.keepsUp($0) }
+    package var healthySuccessor: NodeID? { self.healthySuccessor { _ in true } }
+
+    /// Returns such a voter among those that satisfy a condition.
+    package func healthySuccessor(where isEligible: (NodeID) -> Bool) -> NodeID? {
+        self.leadership?.peers
+            .filter { self.configuration.isVoter($0.id) && $0.mayLead && self.keepsUp($0) && isEligible($0.id) }
             .max { $0.match < $1.match }?.id
     }
 

@@ -49,15 +49,20 @@ extension Raft {
     /// During the transfer, this node rejects proposals. Once the target has the complete log, this node asks it to
     /// start an election. If the target is not elected within an election timeout, this node accepts proposals again.
     ///
-    /// - Parameter target: The new leader, or `nil` to choose the voter with the longest matching log, preferably among
-    ///   those that have responded recently, and are not stopping.
-    package mutating func transferLeadership(to target: NodeID?) throws(RaftError) {
+    /// - Parameters:
+    ///   - target: The new leader, or `nil` to choose the voter with the longest matching log, preferably among those
+    ///     that have responded recently, and are not stopping.
+    ///   - preferred: The voters to choose first, if they keep up.
+    package mutating func transferLeadership(to target: NodeID?, preferring preferred: Set<NodeID> = [])
+        throws(RaftError)
+    {
         self.checkInvariants()
         defer { self.checkInvariants() }
         let leadership = try self.requireLeadership()
         let voters = leadership.peers.filter { self.configuration.isVoter($0.id) && $0.mayLead }
-        func rank(_ peer: Progress) -> (Int, LogIndex) {
-            (peer.recentlyActive && self.absences[peer.id] == nil ? 1 : 0, peer.match)
+        func rank(_ peer: Progress) -> (Int, Int, LogIndex) {
+            let isPresent: Bool = peer.recentlyActive && self.absences[peer.id] == nil
+            return (isPresent ? 1 : 0, preferred.contains(peer.id) && self.keepsUp(peer) ? 1 : 0, peer.match)
         }
         let best = voters.max { rank($0) < rank($1) }
         guard let chosen = target ?? best?.id, voters.contains(where: { $0.id == chosen }) else {

@@ -8,6 +8,10 @@ struct Pulse: Sendable {
     var needsWitness = true
     /// The commit index with which the node has caught up with a leader, or `nil` if it has not since its start.
     var caughtUp: LogIndex?
+    /// The pulses that the node has taken in the last interval in which it had a leader, beginning with the oldest.
+    var recent: [(value: UInt64, time: MonotonicInstant)] = []
+    /// The ``WitnessState/shutdownPulse`` with which the node has started, until it has caught up.
+    var ofShutdown: UInt64?
 }
 
 /// The reason why a member is not going to store another pulse.
@@ -42,7 +46,14 @@ extension Raft {
         guard pulse > self.pulse.taken else { return }
         self.pulse.taken = pulse
         self.pulse.since = self.now
+        self.pulse.recent.append((pulse, self.now))
         self.saves.isDue = true
+    }
+
+    private mutating func forgetOldPulses() {
+        while let oldest = self.pulse.recent.first, self.now - oldest.time > self.settings.pulseInterval {
+            self.pulse.recent.removeFirst()
+        }
     }
 
     private mutating func set(needsWitness: Bool) {
@@ -71,6 +82,7 @@ extension Raft {
     /// Takes the pulse of the leader.
     mutating func followPulse(of request: AppendEntries) {
         self.set(needsWitness: request.report.pulse != nil)
+        self.forgetOldPulses()
         if request.report.dismisses, self.departure?.isDismissed == false {
             self.departure?.isDismissed = true
             // A supervisor may kill the process before its last save.
@@ -85,6 +97,7 @@ extension Raft {
     mutating func tickPulse() {
         guard self.hasCommittedInTerm, let peers = self.leadership?.peers else { return }
         if self.pulse.caughtUp == nil { self.pulse.caughtUp = self.commitIndex }
+        self.forgetOldPulses()
         self.endRollCall()
         let hasOldVoter: Bool = peers.contains { peer in
             peer.pulse == nil && self.configuration.isVoter(peer.id)
@@ -152,6 +165,15 @@ extension Raft {
         if departure.isDismissed || self.now >= departure.deadline || self.role == .leader { return true }
         if !self.hasValidVote || !self.pulse.needsWitness || self.storageHasFailed { return true }
         return (self.leader == nil || self.suspicion != nil) && !self.majorityStays
+    }
+
+    /// See ``WitnessState/shutdownPulse``. A node that stops without its two pulses leaves no majority behind.
+    var shutdownPulse: UInt64? {
+        #if PlantedDefects
+            if self.defects.contains(.ignoresShutdown) { return nil }
+        #endif
+        guard self.departure != nil, self.highestPulse < self.pulse.taken + 2 else { return self.pulse.ofShutdown }
+        return self.pulse.ofShutdown ?? self.pulse.recent.first?.value
     }
 
     /// Records whether a member that has sent a message is about to stop.

@@ -14,7 +14,8 @@ struct RollCall: Sendable {
         /// The end of its log, or `nil` if it has sent no pre-vote.
         var log: LogEnd?
         var term = Term.zero
-        /// Whether it responds as no voter, for example from another directory than the one that has its vote.
+        /// Whether it responds as no voter, for example from another directory than the one that has its vote, or from
+        /// the remains of its log.
         var isEmpty = false
         var directory: DirectoryID?
     }
@@ -51,6 +52,9 @@ package enum ResumeRefusal: Error, Hashable, Sendable {
 ///
 /// The log of one witness is enough for a voter that is not exposed. The witness's sightings alone are not, because it
 /// may have crashed before it saved the last ones.
+///
+/// A voter with a damaged log answers from what it can still read. It is no witness, because an absent voter may have
+/// the entries that it has lost.
 extension Raft {
     /// The number of election timeouts after which a voter no longer counts as responding. A node that waits asks the
     /// others in each one.
@@ -108,7 +112,7 @@ extension Raft {
         }
         if isVoter, message.report.pulse == nil { self.needsWitness = false }
         guard self.isInDoubt else { return self.endDoubt() }
-        if let log, let pulse = message.report.pulse, pulse + 1 >= self.durablePulse, self.lostState == nil,
+        if let log, self.isFromWitness(message.report), self.lostState == nil,
             self.rollCall.safeLog.map({ log < $0 }) ?? true
         {
             self.rollCall.safeLog = log
@@ -122,7 +126,7 @@ extension Raft {
         if self.rollCall.answers[sender].map(self.isRecent) != true { self.rollCall.lastArrival = self.now }
         var answer: RollCall.Answer = self.rollCall.answers[sender] ?? RollCall.Answer(heard: self.now)
         answer.heard = self.now
-        answer.isEmpty = !isVoter
+        answer.isEmpty = !isVoter || message.report.hasLostLog
         answer.directory = directory
         if let log, let preVoteTerm {
             // Each pre-vote is a bound, and the lowest one excludes the fewest candidates.
@@ -134,6 +138,19 @@ extension Raft {
         self.rollCall.answers[sender] = answer
         guard self.unansweredVoters.isEmpty else { return }
         if self.rollCall.isComplete { self.rollCall.trustAnswers() } else { self.completeRollCall() }
+    }
+
+    private func isFromWitness(_ report: DataReport) -> Bool {
+        guard let pulse = report.pulse, !report.hasLostLog else { return false }
+        return pulse + 1 >= self.pulse.ofShutdown ?? self.durablePulse
+    }
+
+    /// Processes the answer of a voter whose log is damaged. It needs no response.
+    mutating func hearRemains(_ message: Message, from sender: NodeID) {
+        guard self.isInDoubt, case .requestVote(let request) = message,
+            self.configuration[sender]?.accepts(request.directory) != false
+        else { return }
+        self.hear(message, from: sender)
     }
 
     /// Ends the search of a node that has become the only voter.
@@ -188,6 +205,10 @@ extension Raft {
         self.lostState = nil
         self.needsWitness = false
         self.rollCall = RollCall()
+        #if PlantedDefects
+            if self.defects.contains(.keepsShutdownPulse) { return }
+        #endif
+        if self.pulse.ofShutdown.take() != nil { self.saves.isDue = true }
     }
 
     // MARK: Waiting
@@ -261,12 +282,47 @@ extension Raft {
         self.rollCall.answers = present
         self.completeRollCall()
         self.becomeFollower(term: Term(min(self.term.rawValue + Self.skippedTerms, Self.maximum)), leader: nil)
-        // The next leader takes a pulse that it has seen.
-        let goal = Sighting(
-            node: self.id, directory: self.directory, pulse: self.highestPulse + Self.skippedPulses, term: .zero,
-            index: .zero)
+        let goal: Sighting = self.sightingAfterResume(of: self.directory)
         self.lostState = goal
         self.remember(goal)
         return missing
+    }
+
+    /// Returns a sighting that exposes this node until a leader has taken its pulse, as each leader does.
+    private func sightingAfterResume(of directory: DirectoryID?) -> Sighting {
+        Sighting(
+            node: self.id, directory: directory, pulse: self.highestPulse + Self.skippedPulses, term: .zero,
+            index: .zero)
+    }
+
+    // MARK: New directory IDs
+
+    /// Whether this node has a seat, but no vote, because its directory has got a new ID, as with `--restored`.
+    package var isRenewed: Bool {
+        self.configuration[self.id].map { $0.hasSeat && $0.directory != nil && !$0.accepts(self.directory) } ?? false
+    }
+
+    /// Whether such a node has had no leader for longer than an election takes. Only a leader can return its vote.
+    package var isStranded: Bool {
+        self.isRenewed && self.leaderSilence > self.settings.electionTimeout * Self.timeoutsUntilAbsent
+    }
+
+    /// Returns the state with which a renewed node can start again under the ID that its configuration names.
+    ///
+    /// It is then exposed, like any old copy of that directory. So it waits for all voters, and supports only the
+    /// newest of their logs.
+    ///
+    /// - Returns: `nil` if the node is not renewed, or has a leader.
+    package func stateUnderFormerID() -> WitnessState? {
+        guard self.isRenewed, self.leader == nil || self.leaderSilence > self.settings.electionTimeout else {
+            return nil
+        }
+        var copy: Raft = self
+        var state: WitnessState = copy.currentWitnessState()
+        state.directory = self.configuration[self.id]?.directory
+        let others: [Sighting] = state.sightings.filter { $0.node != self.id }
+        state.sightings =
+            [self.sightingAfterResume(of: state.directory)] + others.prefix(WitnessState.maximumSightings - 1)
+        return state
     }
 }

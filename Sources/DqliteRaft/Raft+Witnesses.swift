@@ -161,6 +161,7 @@ extension Raft {
         report.sightings = self.sightings
         report.pulse = self.durablePulse
         report.isVoter = self.mayBeVoter
+        report.hasPermissions = self.reportsPermissions
         // The two pulses must follow the last one that this node has.
         report.isStopping =
             self.departure != nil && self.configuration.isVoter(self.id, in: self.directory)

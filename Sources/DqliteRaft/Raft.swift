@@ -117,6 +117,8 @@ package struct Raft: Sendable {
     package var capacity = Capacity()
     /// Whether this node has much left to apply, so that other voters should lead. Its owner keeps this up to date.
     package var isBehind = false
+    /// The value of ``DataReport/hasPermissions`` in this node's messages. Its owner keeps it up to date.
+    package var reportsPermissions = false
     /// The newest committed entry that frees disk space. The owner keeps it up to date.
     package var lastDeletion = LogIndex.zero
     /// Whether this node may start an election while it is the only voter. Its owner knows if it has an old copy.
@@ -280,6 +282,7 @@ package struct Raft: Sendable {
         guard sender != self.id, sender.rawValue != 0, self.isPossible(message.term), report.pulse ?? 0 <= Self.maximum
         else { return }
         self.received(report.sightings, havePulses: report.pulse != nil)
+        if report.hasLostLog { return self.hearRemains(message, from: sender) }
         self.note(sender, isStopping: report.isStopping)
         if self.isInDoubt { self.hear(message, from: sender) }
         switch message {

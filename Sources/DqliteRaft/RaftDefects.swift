@@ -37,5 +37,9 @@
         package static let stopsWithoutPulses = RaftDefects(rawValue: 1 << 18)
         /// Takes the next pulse because of old responses, without a new heartbeat round.
         package static let pulsesWithoutRound = RaftDefects(rawValue: 1 << 19)
+        /// Compares a witness with its last pulse, also after all voters have stopped cleanly.
+        package static let ignoresShutdown = RaftDefects(rawValue: 1 << 20)
+        /// Keeps the pulse of such a shutdown after it has caught up.
+        package static let keepsShutdownPulse = RaftDefects(rawValue: 1 << 21)
     }
 #endif

@@ -8,6 +8,9 @@ package struct WitnessState: Hashable, Sendable {
     package var cluster: ClusterID?
     package var directory: DirectoryID?
     package var pulse: UInt64 = 0
+    /// The pulse with which the node compares a witness instead, if it has stopped cleanly while no majority stayed.
+    /// It is the oldest one of the last interval, so a voter that has stopped in that time is still a witness.
+    package var shutdownPulse: UInt64?
     /// Whether the node must hear a witness after a start. The pulses of a cluster mean nothing while it depends on
     /// nodes that have none.
     package var needsWitness = true
@@ -17,6 +20,43 @@ package struct WitnessState: Hashable, Sendable {
     package var terms = TermTable()
 
     package init() {}
+
+    /// The pulses of the sightings, and then ``shutdownPulse``. Release 0.10.0 ignores that further word.
+    package var pulseBytes: [UInt8] {
+        var bytes: [UInt8] = self.sightings.pulseBytes
+        if let shutdownPulse { bytes.append(word: shutdownPulse) }
+        return bytes
+    }
+
+    /// Sets the sightings and ``shutdownPulse`` from their stored form.
+    package mutating func decode(directories: [UInt8], pulses: [UInt8]) {
+        self.sightings = [Sighting](directories: directories, pulses: pulses)
+        self.shutdownPulse = pulses.count / 8 > self.sightings.count ? pulses.word(self.sightings.count) : nil
+    }
+
+    /// Returns the pre-vote with which a node answers the other voters while its log is damaged, or `nil` if this state
+    /// does not name the node. The files may be a second older than the log, and the log may have lost its end, so the
+    /// later one counts.
+    ///
+    /// - Parameters:
+    ///   - last: The last entry that can be read from the log.
+    ///   - term: The term that the node has saved, as far as that can be read.
+    package func answer(endingAt last: (term: Term, index: LogIndex), in term: Term) -> RequestVote? {
+        guard let own = self.sightings.first(where: { $0.directory == self.directory }) else { return nil }
+        let committed = RollCall.LogEnd(term: self.terms.term(at: self.commitIndex) ?? .zero, index: self.commitIndex)
+        let end: RollCall.LogEnd = max(committed, RollCall.LogEnd(term: last.term, index: last.index))
+        var request = RequestVote(
+            term: Term(max(term, own.term, end.term).rawValue &+ 1), candidate: own.node, lastLogIndex: end.index,
+            lastLogTerm: end.term, preVote: true)
+        request.directory = self.directory
+        request.report.hasLostLog = true
+        // The node may have lost its promotion.
+        request.report.isVoter = true
+        request.report.sightings = self.sightings
+        // Release 0.10.0 ignores `hasLostLog`, but takes no node with this pulse for a witness either.
+        request.report.pulse = 0
+        return request
+    }
 }
 
 /// The progress of saving the ``WitnessState``.
@@ -49,14 +89,16 @@ extension Raft {
         self.terms.extend(through: self.knownCommit, of: self.log)
         // Any voter is a witness for the first two pulses, and no election succeeds without hearing one.
         self.needsWitness = self.pulse.taken > 1 && self.pulse.needsWitness && !self.isOnlyVoter
+        if self.needsWitness { self.pulse.ofShutdown = saved?.shutdownPulse }
     }
 
-    private mutating func currentWitnessState() -> WitnessState {
+    mutating func currentWitnessState() -> WitnessState {
         self.rememberSightings()
         var state = WitnessState()
         state.cluster = self.configuration.cluster
         state.directory = self.directory
         state.pulse = self.pulse.taken
+        state.shutdownPulse = self.shutdownPulse
         state.needsWitness = self.pulse.needsWitness
         // With an older term, the node would accept a leader that may lack entries which a later one has committed.
         state.commitIndex =

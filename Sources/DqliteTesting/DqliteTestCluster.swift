@@ -297,7 +297,7 @@ public final class DqliteTestCluster: Sendable {
 
     /// Stops a node gracefully, and waits until it has stopped. A leader transfers its leadership first.
     ///
-    /// If you stop all nodes one after another, start all of them again. A majority may otherwise wait for the absent
+    /// If you stop all nodes within 15 seconds, any majority can return. Otherwise, a majority may wait for the absent
     /// node, as `docs/recovery.md` describes.
     public func stop(_ id: UInt64) async {
         guard let (_, group, task, _) = self.state.withLock({ $0.nodes.removeValue(forKey: id) }) else { return }

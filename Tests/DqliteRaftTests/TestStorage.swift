@@ -12,7 +12,7 @@ final class TestStorage: RaftLogReader, @unchecked Sendable {
     /// Writes that are not durable yet.
     private(set) var pending: [StorageWrite] = []
     /// The ID of the data directory, or `nil` for the initial directories of a test.
-    let directory: DirectoryID?
+    var directory: DirectoryID?
     /// The longest election timeout that the node has promised to leaders.
     var promise = Duration.zero
     var witnessState: WitnessState?

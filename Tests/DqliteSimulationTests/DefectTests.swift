@@ -32,7 +32,11 @@ import Testing
         @Test(arguments: [.acknowledgesBeforeDurable, .usesCommittedConfiguration] as [Defect])
         func simulationFindsDefectPlantedInRaft(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
 
-        @Test(arguments: [.needsNoWitness, .supportsAnyLog, .stopsWithoutPulses, .pulsesWithoutRound] as [Defect])
+        @Test(
+            arguments: [
+                .needsNoWitness, .supportsAnyLog, .stopsWithoutPulses, .pulsesWithoutRound, .ignoresShutdown,
+                .keepsShutdownPulse, .silentWhenDamaged, .answersWithEmptyLog,
+            ] as [Defect])
         func drillFindsDefect(_ defect: Defect) async { await self.simulationFindsDefect(defect) }
 
         @Test(

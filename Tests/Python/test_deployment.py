@@ -1,4 +1,4 @@
-"""The examples of the manual, TLS, and gunicorn."""
+"""The examples of the manual, TLS, gunicorn, and a cluster that waits."""
 
 import contextlib
 import pathlib
@@ -12,7 +12,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import dqlite
-from support import IS_FULL_SIZE, PATIENCE, PROGRAM, ROOT, local_nodes
+from support import IS_FULL_SIZE, PATIENCE, PROGRAM, ROOT, local_nodes, wait_until
 
 APPLICATION = """
 import os, dqlite
@@ -34,6 +34,23 @@ def application(environment, start_response):
 class Deployment(unittest.TestCase):
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def test_the_error_names_the_voter_that_the_cluster_waits_for(self):
+        with local_nodes(PROGRAM, 3) as nodes:
+            addresses = ",".join(node.address for node in nodes)
+            for node in nodes:
+                node.start("--members", addresses, waits=False)
+            status = [PROGRAM, "status", "--strict", "--members", addresses]
+            wait_until(lambda: subprocess.run(status, capture_output=True, check=False).returncode == 0, pause=0.5)
+            nodes[2].stop()
+            nodes[0].kill()
+            nodes[1].kill()
+            for node in nodes[1:]:
+                node.start(waits=False)
+            wait_until(lambda: "Waiting for node" in nodes[1].log.read_text())
+            advice = f"{nodes[0].address}, which may have newer data.*nothing unless a data directory was restored"
+            with self.assertRaisesRegex(dqlite.OperationalError, advice):
+                dqlite.connect(addresses, "shop", timeout=2).execute("SELECT 1")
 
     def test_the_examples_print_what_their_comments_say(self):
         with local_nodes(PROGRAM) as (node,):

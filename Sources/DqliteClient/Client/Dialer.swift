@@ -86,7 +86,7 @@ struct Dialer: Sendable {
         let start: NIODeadline = link.now
         let response = try await requester.call(LeaderRequest(), deadline: start + TimeAmount(clamping: timeout))
         let leader: DqliteAddress? = DqliteAddress(response.address)
-        link.lastAnswer.withLock { $0 = (leader, link.now - start) }
+        link.lastAnswer.withLock { $0 = (leader, link.now - start, response.waitReason) }
         return leader
     }
 

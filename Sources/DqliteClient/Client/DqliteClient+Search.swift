@@ -138,8 +138,10 @@ extension DqliteClient: Service {
                 return .event(.connected(try await self.dialer.connect(to: address, timeout: timeout)), from: address)
             }
             let leader: DqliteAddress? = try await self.dialer.leader(on: link, to: address, timeout: timeout)
+            self.board.note(waitReason: link.lastAnswer.withLock { $0.waitReason }, of: address)
             return .event(.responded(leader), from: address)
         } catch {
+            self.board.note(waitReason: "", of: address)
             guard self.now >= deadline else { return .event(.failed(error), from: address) }
             let reason: String =
                 "\(address) did not respond within \(timeout); the limit grows from probeTimeout to connectTimeout"

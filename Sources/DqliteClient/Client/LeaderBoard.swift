@@ -16,6 +16,8 @@ final class LeaderBoard: Sendable {
         /// The leader's address, according to a node that is not the leader.
         var hint: DqliteAddress?
         var lastError: DqliteError?
+        /// The last node that has said why it helps to elect no leader, and its words.
+        var wait: (address: DqliteAddress, reason: String)?
         var isRunning = false
         var isShutDown = false
         /// The completion that resumes the task that runs the client.
@@ -77,13 +79,14 @@ final class LeaderBoard: Sendable {
     static var shutDown: DqliteError { DqliteError(.clientIsShutDown, reason: "the client has stopped") }
 
     private var noLeader: DqliteError {
-        let (isRunning, lastError) = self.state.withLock { ($0.isRunning, $0.lastError) }
-        return DqliteError(
-            .noLeader,
-            reason: isRunning
-                ? "no leader was found in time, which needs a majority of the voters" + DqliteError.callLimit
-                : "the client is not running; call run()",
-            underlyingError: lastError)
+        let (isRunning, lastError, wait) = self.state.withLock { ($0.isRunning, $0.lastError, $0.wait) }
+        guard isRunning else {
+            return DqliteError(.noLeader, reason: "the client is not running; call run()", underlyingError: lastError)
+        }
+        let cause: String =
+            wait.map { "; the node at \($0.address) says that \($0.reason)" }
+            ?? ", which needs a majority of the voters" + DqliteError.callLimit
+        return DqliteError(.noLeader, reason: "no leader was found in time" + cause, underlyingError: lastError)
     }
 
     // MARK: For the running client
@@ -138,12 +141,24 @@ final class LeaderBoard: Sendable {
         if let error { self.state.withLock { $0.lastError = error } }
     }
 
+    /// Records why a node waits. The reason is empty if it does not.
+    func note(waitReason reason: String, of address: DqliteAddress) {
+        self.state.withLock { state in
+            if !reason.isEmpty {
+                state.wait = (address, reason)
+            } else if state.wait?.address == address {
+                state.wait = nil
+            }
+        }
+    }
+
     /// Passes the new leader to all waiting calls.
     func publish(_ leader: MemberConnection) {
         let waiters = self.state.withLock { state -> [Completion<MemberConnection>] in
             state.leader = leader
             state.hint = nil
             state.lastError = nil
+            state.wait = nil
             defer { state.waiters = [:] }
             return Array(state.waiters.values)
         }

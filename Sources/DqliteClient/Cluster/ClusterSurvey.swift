@@ -70,6 +70,29 @@ struct ClusterSurvey: Sendable {
         return self.membersAndAwaited.filter { awaited.contains($0.serverID) }.map { self.member($0, best) }
     }
 
+    /// The answers of the voters whose directories have got new IDs, if too few others are left for an election.
+    var strandedVoters: [Answer] {
+        let seats: [MemberReport] = self.best?.report.members.filter { $0.role == .voter || $0.awaitsVote } ?? []
+        let renewed: [Answer] = seats.compactMap(self.answer).filter(\.report.renewed)
+        let voters: [MemberReport] = seats.filter { $0.role == .voter }
+        // A voter that is down may still have its vote.
+        let valid: Int = voters.count { voter in
+            self.answer(of: voter).map { !$0.report.renewed && !$0.report.waiting && !$0.report.members.isEmpty }
+                ?? true
+        }
+        return valid > voters.count / 2 ? [] : renewed
+    }
+
+    /// The members that run, but are no voters in their own configurations, or have none. Other nodes may not have
+    /// learned of that.
+    var membersWithoutVote: Set<UInt64> {
+        let members: [MemberReport] = self.membersAndAwaited.filter { member in
+            guard let report = self.answer(of: member)?.report, !report.waiting else { return false }
+            return !report.members.contains { $0.serverID == member.serverID && $0.role == .voter }
+        }
+        return Set(members.map(\.serverID))
+    }
+
     /// The addresses of the members and awaited voters that have not been asked yet.
     var unasked: [DqliteAddress] {
         self.membersAndAwaited.filter { self.answer(of: $0) == nil }
@@ -127,6 +150,8 @@ struct ClusterSurvey: Sendable {
             of: reports.compactMap { $0 }.filter { !$0.waiting }, best.report.databases)
         for case (let position, let report?) in reports.enumerated() where !report.waiting {
             status.members[position].warnings = report.warnings + Self.differences(of: report, from: best.report)
+            status.members[position].lacksPermissions =
+                report.hasPermissions == false && best.report.hasPermissions == true
             status.members[position].definitionWarnings = differences.warnings(about: report)
         }
         for (position, member) in best.report.members.enumerated() {
@@ -169,6 +194,16 @@ struct ClusterSurvey: Sendable {
             guard let other = best.leaderSettings.first(where: { $0.name == own.name }), other != own else { continue }
             warnings.append(
                 "it has --\(own.name) \(own.text), but \(best.address) has \(other.text); give all nodes the same")
+        }
+        for own in report.accessSettings {
+            guard let other = best.accessSettings.first(where: { $0.name == own.name }), other != own else { continue }
+            let difference: String =
+                switch (own.text, other.text) {
+                case ("", _): "it has no --\(own.name), but \(best.address) has"
+                case (_, ""): "it has --\(own.name), but \(best.address) has none"
+                default: "its --\(own.name) differs from that of \(best.address)"
+                }
+            warnings.append("\(difference), so they do not admit the same clients; give all nodes the same")
         }
         return warnings
     }
@@ -277,6 +312,14 @@ struct ClusterSurvey: Sendable {
         if let answer = self.answers.first(where: { $0.report.members.contains(where: \.awaited) }) {
             return "The cluster has no leader. The node at \(answer.address) says that \(answer.report.problem)."
         }
+        if case let stranded = self.strandedVoters, !stranded.isEmpty {
+            let names: String = stranded.map(\.address.description).joined(separator: " and ")
+            let start: String = down.isEmpty ? "" : " start \(down.map(\.address).joined(separator: " and ")),"
+            return
+                "The cluster has no leader, because too few voters have their vote. A start with --restored has taken "
+                + #"it from \#(names). Remove that setting,\#(start) and run "dqlite resume". The cluster then "#
+                + "continues with the newest log, and loses nothing unless a data directory was restored."
+        }
         func failing(_ problem: NodeProblem) -> String? {
             let members = voters.filter { $0.health == .failing && problem.affects($0) }
             return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")
@@ -309,5 +352,12 @@ extension MemberReport {
     /// Returns the number of entries that the member lacks, or has not applied according to its own report.
     fileprivate func lag(with own: NodeReport?) -> UInt64 {
         self.lag &+ (own.map { $0.commitIndex - min($0.commitIndex, $0.appliedIndex) } ?? 0)
+    }
+}
+
+extension NodeReport {
+    /// Whether the node has a list of permissions, or `nil` if its release does not say.
+    fileprivate var hasPermissions: Bool? {
+        self.accessSettings.first { $0.name == "permissions" }.map { !$0.text.isEmpty }
     }
 }

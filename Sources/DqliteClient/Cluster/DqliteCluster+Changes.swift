@@ -95,8 +95,14 @@ extension DqliteCluster {
                 throw Self.refusal("\(target.name) cannot lead, because \(target.problem ?? "it is not a voter")")
             }
             let others = status.members.filter { $0.id != status.leader && $0.role == .voter && $0.health == .healthy }
-            guard let chosen = target ?? others.min(by: { $0.lag ?? 0 < $1.lag ?? 0 }) else {
+            let best = others.min {
+                ($0.lacksPermissions ? 1 : 0, $0.lag ?? 0) < ($1.lacksPermissions ? 1 : 0, $1.lag ?? 0)
+            }
+            guard let chosen = target ?? best else {
                 throw Self.refusal("no other voter is healthy, so none can become the leader")
+            }
+            guard !chosen.lacksPermissions else {
+                throw Self.refusal("\(chosen.name) cannot lead, because it has no --permissions, unlike the leader")
             }
             try await leader.transferLeadership(to: chosen.id, options: DqliteCallOptions(timeout: Self.patience * 2))
             return chosen.id

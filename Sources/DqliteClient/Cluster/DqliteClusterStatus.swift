@@ -65,6 +65,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var warnings: [String] = []
         public var failureDomain: UInt64?
         public var weight: UInt64?
+        /// Whether the leader has permissions, and the member has none, so that it would return the leadership.
+        var lacksPermissions = false
 
         var hasSeat: Bool { self.role == .voter || self.awaitsVote }
     }

@@ -25,7 +25,7 @@ final class ConnectionLink: Sendable {
     /// ``Requester/nodeReadsRevisions()``.
     let readsRevisions = Mutex<Bool?>(nil)
     /// The leader that the node has last named, and how long that response took.
-    let lastAnswer: Mutex<(leader: DqliteAddress?, time: TimeAmount)> = Mutex((nil, .zero))
+    let lastAnswer: Mutex<(leader: DqliteAddress?, time: TimeAmount, waitReason: String)> = Mutex((nil, .zero, ""))
 
     init(transport: any LinkTransport, encoding: WireEncoding, telemetry: Telemetry? = nil, floor: ReadFloor? = nil) {
         self.telemetry = telemetry

@@ -25,7 +25,7 @@
         /// A removed directory joins again with the ID that its copies have (rule 83).
         case keepsIDAfterRemoval
         /// These break rule 47.
-        case needsNoWitness, supportsAnyLog, stopsWithoutPulses
+        case needsNoWitness, supportsAnyLog, stopsWithoutPulses, ignoresShutdown
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 
@@ -66,6 +66,7 @@
             case .needsNoWitness: .needsNoWitness
             case .supportsAnyLog: .supportsAnyLog
             case .stopsWithoutPulses: .stopsWithoutPulses
+            case .ignoresShutdown: .ignoresShutdown
             default: []
             }
         }

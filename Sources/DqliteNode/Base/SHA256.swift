@@ -15,6 +15,11 @@ enum SHA256 {
         return digest
     }
 
+    /// Returns the first four bytes of the hash, which a metric can hold.
+    static func checksum(_ message: [UInt8]) -> UInt32 {
+        Self.hash(message).prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+    }
+
     /// Returns the HMAC-SHA-256 of a message.
     static func code(_ message: [UInt8], key: [UInt8]) -> [UInt8] {
         var block = key.count > Self.blockSize ? Self.hash(key) : key

@@ -36,9 +36,27 @@ extension DataDirectory {
             before the next start, because the node loses its vote at each start with it
             """, metadata: ["setting": "\(setting)"])
     }
+
+    /// Undoes ``renewIfRestored(_:logger:)``, because no leader can return the vote. Call this while the log is closed.
+    func takeBack(_ former: FormerID, logger: Logger) throws(DqliteNodeError) {
+        // This state exposes the directory, so it must be durable before the ID gives it a vote.
+        do { try Log.save(former.witnessState, inDirectory: self.log) } catch {
+            throw DqliteNodeError(.dataDirectory, "cannot resume", error)
+        }
+        try self.setID(former.directory, of: former.server)
+        logger.warning("Resuming with the former ID of the data directory; the newest log of all voters counts")
+    }
 }
 
 extension DqliteNodeConfiguration {
+    /// The warning in the status of a node that runs with the setting for a restored directory.
+    var restoredWarning: String? {
+        guard self.isRestored else { return nil }
+        return
+            "it runs with \(self.name(of: .restored)), so it loses its vote at each start; when it is healthy, remove "
+            + "the setting, and restart it"
+    }
+
     /// Whether the node is meant to be in a cluster with other nodes.
     fileprivate var namesOtherNodes: Bool {
         switch self.start {

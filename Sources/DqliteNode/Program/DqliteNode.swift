@@ -27,6 +27,8 @@ public final class DqliteNode: Service {
     /// Whether the limits were lowered, because the process may open too few files.
     private let hasLowerLimits: Bool
     private let readiness = Readiness<DqliteAddress>()
+    /// Succeeds when the node has its port and has opened its log, or waits for a repair.
+    private let start = Readiness<Void>()
     let wasRun = Atomic<Bool>(false)
     /// The nodes with which this node forms a cluster, if ``bootstrap(servers:)`` was called.
     let founders = Mutex<Founders?>(nil)
@@ -42,7 +44,7 @@ public final class DqliteNode: Service {
     let replacement: DataReplacement
     private let space: SpaceWait
     let loadedDefinitions: LoadedDefinitions
-    private let security: NodeSecurity?
+    let security: NodeSecurity?
     let outage: Outage
 
     /// Creates a node without starting it.
@@ -72,6 +74,10 @@ public final class DqliteNode: Service {
     ///   or `CancellationError` if the task is canceled.
     public func waitUntilReady() async throws -> DqliteAddress { try await self.readiness.wait() }
 
+    /// Waits until no setting, no other process, and no format of a file can end the start anymore. The node may still
+    /// have to apply its log, and to find its cluster.
+    package func waitUntilStarted() async throws { try await self.start.wait() }
+
     /// Runs the node until the service shuts down gracefully or the task is canceled. You can call this method only
     /// once.
     ///
@@ -84,7 +90,10 @@ public final class DqliteNode: Service {
         guard !self.wasRun.exchange(true, ordering: .relaxed) else {
             throw DqliteNodeError(.stopped, "the node has already run; create another one")
         }
-        defer { self.watchers.finish() }
+        defer {
+            self.watchers.finish()
+            self.start.fail(DqliteNodeError(.stopped, "the node has stopped"))
+        }
         do {
             let tasks = TaskOwner()
             try await tasks.run { try await self.serve(tasks) }
@@ -96,11 +105,7 @@ public final class DqliteNode: Service {
     }
 
     private func serve(_ tasks: TaskOwner) async throws {
-        try self.configuration.validate()
-        if let security { try await blocking { try security.load() } }
-        if !self.loadedDefinitions.isEmpty { try await blocking { try self.loadedDefinitions.check() } }
-        let backup = self.configuration.continuousBackup
-        let storage = backup.isEnabled ? try await blocking { try backup.makeStorage() } : nil
+        let (address, storage) = try await self.checkSettings()
         self.logMemoryLimits()
         if self.hasLowerLimits {
             self.logger.warning(
@@ -110,7 +115,6 @@ public final class DqliteNode: Service {
                     "databases": "\(self.configuration.limits.databases)",
                 ])
         }
-        let address = try await self.resolvedAddress()
         // Probes get responses while the node recovers its databases or waits for a repair.
         let http = try await HTTPServer.start(for: self, tasks: tasks)
         _ = tasks.start { await self.publishFigures() }
@@ -127,10 +131,6 @@ public final class DqliteNode: Service {
     private func serve(at address: SocketAddress, backingUpTo storage: (any DqliteBackupStorage)?) async throws {
         var (place, wasReplacingData) = (Place(address: address), false)
         let founders = self.founders.withLock { $0 } ?? self.configuration.founders
-        let needsList: Bool = founders == nil && self.needsList(at: address)
-        try await blocking {
-            try DataDirectory.checkIsForNode(self.configuration, needsList: needsList, logger: self.logger)
-        }
         // After damage, the node starts again with an empty directory, and otherwise with the same one.
         while true {
             let directory = try await blocking { try DataDirectory(path: self.configuration.dataDirectory) }
@@ -142,11 +142,8 @@ public final class DqliteNode: Service {
             } catch let error as DqliteNodeError {
                 switch error.reaction {
                 case .replaceData(let problem):
-                    try await self.replacement.recallMembers(fromLog: directory.log)
-                    let reason = "it waits for a leader to replace its damaged data: \(problem)"
-                    let hasLeader = try await self.outage.announce(reason, as: place.id, at: place.address) {
-                        try await self.replacement.waitForLeader(after: error, as: place.id, founders)
-                    }
+                    let hasLeader = try await self.waitForLeader(
+                        after: error, problem, in: directory, at: place, founders)
                     damage = hasLeader ? Damage(problem: problem) : nil
                 case .waitForSpace where place.hasRun || wasReplacingData:
                     if try await self.waitForSpace(after: error, in: directory, at: place) { continue }
@@ -164,14 +161,45 @@ public final class DqliteNode: Service {
     }
 
     /// Returns `true` if the node creates no cluster by itself, because nodes on other machines may have one (rule 39).
-    private func needsList(at address: SocketAddress) -> Bool {
+    func needsList(at address: SocketAddress) -> Bool {
         self.configuration.start == .automatic && self.configuration.id == nil
             && !(address.isLoopback && self.configuration.advertisedAddress?.isLoopback ?? true)
     }
 
     /// Returns `false` if the service has ended first.
+    private func waitForLeader(
+        after error: DqliteNodeError, _ problem: String, in directory: DataDirectory, at place: Place,
+        _ founders: Founders?
+    ) async throws -> Bool {
+        let node: Greeter.Node = self.greeting(as: 0, self.configuration.ownAddress, listeningOn: place.address)
+        let voter: DamagedVoter? = try await blocking {
+            let remains: LogRemains? = try? LogRemains(directory: directory.log)
+            self.replacement.recallMembers(from: remains)
+            return DamagedVoter(remains, in: directory, node, logger: self.logger)
+        }
+        guard self.replacement.knowsOtherNodes(founders) else { throw error }
+        self.start.succeed(())
+        let reason = "it waits for a leader to replace its damaged data: \(problem)"
+        return try await self.outage.announce(reason, as: place.id, at: place.address) {
+            await self.replacement.waitForLeader(because: problem, as: place.id, voter, founders)
+        }
+    }
+
+    /// Returns the settings for greetings, without the ID of the data directory.
+    private func greeting(as id: UInt64, _ address: String, listeningOn socket: SocketAddress) -> Greeter.Node {
+        var node = Greeter.Node(
+            id: id, address: address, directory: DirectoryID(rawValue: 0),
+            needsSecret: !socket.isLoopback && !self.configuration.requiresTLS)
+        node.secret = self.configuration.clusterSecret
+        node.secret?.previous = self.configuration.previousSecret
+        node.requiresTLS = self.configuration.requiresTLS
+        return node
+    }
+
+    /// Returns `false` if the service has ended first.
     private func waitForSpace(after error: any Error, in directory: DataDirectory, at place: Place) async throws -> Bool
     {
+        self.start.succeed(())
         let reason = "it waits for disk space, because its files cannot grow: \(error)"
         return try await self.outage.announce(reason, as: place.id, at: place.address) {
             await self.space.wait(after: error, in: directory)
@@ -184,8 +212,10 @@ public final class DqliteNode: Service {
         var id: UInt64?
         /// Whether a member has started here.
         var hasRun = false
-        /// Whether the last member has ended only so that the next one uses the new ID of its directory.
+        /// Whether the last member has ended only so that the next one uses another ID of its directory.
         var startsAgain = false
+        /// Whether that ID is a new one.
+        var hasRenewedID = false
     }
 
     /// Runs a member until the service ends or the member has to stop.
@@ -209,13 +239,8 @@ public final class DqliteNode: Service {
         do {
             let local: SocketAddress = socket?.channel.localAddress ?? socketAddress
             let (bound, advertised) = try self.addresses(at: local)
-            var node = Greeter.Node(
-                id: id, address: advertised, directory: DirectoryID(rawValue: 0),
-                needsSecret: !socketAddress.isLoopback && !self.configuration.requiresTLS,
-                listChecksum: founders?.checksum ?? 0)
-            node.secret = self.configuration.clusterSecret
-            node.requiresTLS = self.configuration.requiresTLS
-            node.secret?.previous = self.configuration.previousSecret
+            var node: Greeter.Node = self.greeting(as: id, advertised, listeningOn: socketAddress)
+            node.listChecksum = founders?.checksum ?? 0
             let peers = PeerClient(self.configuration, self.security?.credentials)
             let original = OriginalNode(directory: directory, peers: peers)
             let former = try await original.checkBeforeStart(of: node)
@@ -233,7 +258,7 @@ public final class DqliteNode: Service {
                 self.logger.warning(
                     "If this node lost its data, it would create another cluster; start all members with --members")
             }
-            if place.startsAgain { member.state.change { $0.hasRenewedID = true } }
+            if place.hasRenewedID { member.state.change { $0.hasRenewedID = true } }
             place = Place(address: local, id: id, hasRun: true)
             self.member.withLock { $0 = member }
             let clients = member.makeClients()
@@ -283,7 +308,11 @@ public final class DqliteNode: Service {
             {
                 failure = late.after(failure)
             }
-            place.startsAgain = failure == nil && state.hasOutdatedID
+            if failure == nil, let former = state.formerID {
+                try await blocking { try directory.takeBack(former, logger: self.logger) }
+            }
+            place.hasRenewedID = failure == nil && state.hasOutdatedID
+            place.startsAgain = place.hasRenewedID || failure == nil && state.formerID != nil
             guard var failure else { return state.mayReplaceData ? state.damage : nil }
             if failure.reaction == .stop { failure.message = "the node has stopped: \(failure)" }
             throw failure
@@ -365,36 +394,6 @@ public final class DqliteNode: Service {
 
     // MARK: Startup
 
-    private func resolvedAddress() async throws -> SocketAddress {
-        let address = self.configuration.address
-        let (host, port) = try address.tcpEndpoint("address", ports: 0...65535)
-        let resolved = try await blocking { [socket = self.configuration.listeningSocket] in
-            if let socket { return try Listener.address(of: socket, expectedPort: port) }
-            do {
-                return try Listener.address(of: host, port: port)
-            } catch {
-                throw DqliteNodeError(.address, "cannot resolve \(host)")
-            }
-        }
-        guard resolved.isLoopback || self.configuration.requiresTLS else {
-            let shown =
-                self.configuration.listeningSocket == nil
-                ? address : .hostname(resolved.ipAddress ?? host, port: resolved.port ?? port)
-            guard self.configuration.allowsInsecureAddress else {
-                throw DqliteNodeError(
-                    .address,
-                    "\(shown) can be reached from other machines, but the node would accept plain text; require TLS "
-                        + "(see docs/security.md), use a loopback address, or set "
-                        + self.configuration.name(of: .insecure))
-            }
-            self.logger.warning(
-                "Listening without TLS; everyone who can reach the port has full access",
-                metadata: ["server.address": "\(shown)"])
-            return resolved
-        }
-        return resolved
-    }
-
     /// - Parameters:
     ///   - node: The identity of this node, without the ID of its data directory.
     ///   - isFirst: Whether no member has used the directory since the node has started.
@@ -430,6 +429,7 @@ public final class DqliteNode: Service {
                     try directory.setIdentity(
                         nodeID: node.id, address: node.address, promise: max(promise, configuration.promise),
                         moves: node.moves)
+                    self.start.succeed(())
                     try member.begin()
                 } catch {
                     member.end()

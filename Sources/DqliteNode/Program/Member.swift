@@ -88,7 +88,7 @@ final class Member: Sendable {
         var delegate = RaftDriver.Delegate(self.snapshots, failed: failed)
         delegate.viewChanged = { view in
             state.change {
-                if view.term >= $0.view.term {
+                if view.number >= $0.view.number {
                     $0.view = view
                     $0.isRunning = true
                 }
@@ -140,7 +140,8 @@ final class Member: Sendable {
         self.reporter = Reporter(
             member: member, data: data, backup: self.backup, schedule: surroundings.schedule,
             definitions: surroundings.definitions, security: surroundings.security,
-            leaderSettings: configuration.leaderSettings, founders: founders)
+            leaderSettings: configuration.leaderSettings, settingWarning: configuration.restoredWarning,
+            founders: founders)
     }
 
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.
@@ -231,6 +232,7 @@ final class Member: Sendable {
             Duty(name: "scan") { try await self.scan.scanSlowly() },
             Duty(name: "comparison") { try await self.copies.compareCopiesRegularly() },
             Duty(name: "handover") { try await self.repairer.leaveLeadershipWhileDamaged(with: self.changes) },
+            Duty(name: "permissions") { try await self.changes.leaveLeadershipToPermissions() },
             Duty(name: "backups") { try await self.surroundings.schedule.run(as: self.membership, with: saver) },
             Duty(name: "uploads") { try await self.uploads.expireRegularly() },
         ]
@@ -250,6 +252,7 @@ final class Member: Sendable {
     /// Transfers the leadership before the member stops. In a planned stop, also waits for the transactions and
     /// snapshots of its clients (rule 30).
     func finishTransactions(isPlanned: Bool) async {
+        self.driver.append(.stopping)
         guard isPlanned, !Task.isCancelled else { return await self.changes.stepDown(grace: nil) }
         // Each of the two steps can take twice this time.
         let grace: Duration = min(Engine.grace, self.configuration.timeouts.shutdown / 4)
@@ -325,7 +328,12 @@ extension Member: Administration {
 
     func raiseVersion() async throws(EngineError) { try await self.versions.raise() }
 
-    func resume() async throws(EngineError) { try await self.driver.resume() }
+    func resume() async throws(EngineError) {
+        guard let former = try? await blocking({ self.driver.inspect { FormerID($0.raft) } }) else {
+            return try await self.driver.resume()
+        }
+        self.state.change { $0.formerID = former }
+    }
 
     func reportCopy(_ request: VerifyRequest) async throws(EngineError) -> CopyReport {
         if request.readsPages { try await self.scan.scanNow() }

@@ -28,11 +28,13 @@ struct MemberState: Equatable, Sendable {
     var hasOutdatedID = false
     /// Whether this member has started for that reason.
     var hasRenewedID = false
+    /// The ID that an operator has told the directory to take back, so that a new member must start.
+    var formerID: FormerID?
     /// The reason that counts, if the node has failed.
     var failure: DqliteNodeError?
 
     /// Whether the member has to stop before its service does.
-    var mustEnd: Bool { self.failure != nil || self.mayReplaceData || self.hasOutdatedID }
+    var mustEnd: Bool { self.failure != nil || self.mayReplaceData || self.hasOutdatedID || self.formerID != nil }
 
     /// Raft and the applier report from different threads, in any order. The node serves only while both say so.
     var isServing: Bool { self.isLeading && self.isApplierLeading }
@@ -48,6 +50,24 @@ struct Damage: Equatable, Sendable {
     var isDifference = false
 
     var headline: String { self.isDifference ? "A database differs from most other copies" : "A file is damaged" }
+}
+
+/// The ID that a directory had before `--restored` gave it a new one, with all that belongs to that ID (rule 37).
+struct FormerID: Equatable, Sendable {
+    var directory: DirectoryID
+    /// The node, as its configuration lists it.
+    var server: Configuration.Server
+    var witnessState: WitnessState
+
+    /// Returns `nil` if the node has its vote, or a leader that can return it.
+    init?(_ raft: Raft) {
+        guard let state = raft.stateUnderFormerID(), let directory = state.directory,
+            let server = raft.configuration[raft.id]
+        else { return nil }
+        self.directory = directory
+        self.server = server
+        self.witnessState = state
+    }
 }
 
 /// The former cluster of a removed node.

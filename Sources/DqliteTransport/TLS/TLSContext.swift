@@ -13,6 +13,8 @@ package final class TLSContext: Sendable {
     package let firstToExpire: TLSCertificate
     /// The authorities that this side trusts.
     let authorities: [TLSCertificate]
+    /// Their bytes, in the DER format.
+    package let authorityBytes: [[UInt8]]
     /// Why other nodes with the same authorities would not trust this one, for another reason than the time. It is
     /// `nil` for a client.
     package let distrust: String?
@@ -45,6 +47,7 @@ package final class TLSContext: Sendable {
             let issuer = authorities.filter { $0.subject == facts.last?.issuer }.max { $0.end < $1.end }
             self.own = facts[0]
             self.authorities = authorities
+            self.authorityBytes = roots.compactMap { try? $0.toDERBytes() }
             let namesFit = facts.contains { fact in authorities.contains { $0.subject == fact.issuer } }
             self.chainProblem =
                 "\(paths.certificate) is not from an authority in \(paths.ca), "

@@ -150,7 +150,8 @@ struct BackupScheduleTests {
         ("DQLITE_BACKUP_INTERVAL", "0s", "DQLITE_BACKUP_INTERVAL is 0ms, but must be at least 1s"),
     ])
     func invalidScheduleStopsTheStart(variable: String, value: String, message: String) throws {
-        let settings = try NodeSettings.program(flags: [:], variables: ["DQLITE_DATA": "data", variable: value])
+        let variables = ["DQLITE_DATA": "data", "DQLITE_BACKUP_DIR": "backups", variable: value]
+        let settings = try NodeSettings.program(flags: [:], variables: variables)
         #expect(throws: DqliteNodeError(.invalidConfiguration, message)) { try settings.node.validate() }
     }
 }

@@ -91,11 +91,4 @@ import Testing
             #expect(error?.message.hasPrefix("the profile \"x\" of") == true)
         }
     }
-
-    @Test func intervalOfTheOtherKindOfBackupHasAWarning() throws {
-        var flags: [String: [String]] = ["data-dir": ["d"], "backup-to": ["b"], "backup-interval": ["1min"]]
-        #expect(try NodeSettings.program(flags: flags, variables: [:]).warnings.count == 1)
-        flags["backup-dir"] = ["scheduled"]
-        #expect(try NodeSettings.program(flags: flags, variables: [:]).warnings.isEmpty)
-    }
 }

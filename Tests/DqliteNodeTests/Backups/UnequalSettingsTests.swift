@@ -39,7 +39,7 @@ import Testing
     @Test(arguments: [true, false]) func shorterRetentionOfOneNodeDeletesNothing(hasWitness: Bool) async throws {
         try await BackupSite.with { site in
             try await site.withCluster { node in
-                if node.id == 2, !hasWitness { node.continuousBackup.storage = nil }
+                if node.id == 2, !hasWitness { node.continuousBackup = .init() }
                 if node.id == 3 { node.continuousBackup.retention = .seconds(1) }
             } _: { cluster, client in
                 var step = 0

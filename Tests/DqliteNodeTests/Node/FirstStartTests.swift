@@ -77,8 +77,8 @@ import Testing
                     for node in nodes {
                         try await node.restart(losesData: losesData) {
                             if isContinuous { site.configure(&$0) }
-                            if !isContinuous, node === nodes.last { $0.backups.directory = site.path + folder }
-                            $0.backups.interval = .seconds(1)
+                            guard !isContinuous, node === nodes.last else { return }
+                            ($0.backups.directory, $0.backups.interval) = (site.path + folder, .seconds(1))
                         }
                     }
                 }

@@ -65,8 +65,14 @@ import Testing
             let (files, directory, addresses) = (FileManager.default, directories[1], cluster.addresses)
             try await client.execute("INSERT INTO t VALUES (1)")
             try await cluster.waitUntilEqual()
-            if !copiesFirst { await cluster.stop(3) }
-            await cluster.stop(2)
+            if copiesFirst {
+                await cluster.stop(2)
+            } else {
+                await cluster.stop(3)
+                // After a clean stop, the copy would be from a shutdown of the cluster, which nothing exposes.
+                cluster.kill(2)
+                try await eventually { (try? DataDirectory(reading: directory)) != nil }
+            }
             try files.copyItem(atPath: directory, toPath: directory + ".copy")
             try await cluster.start(2)
             if copiesFirst {
@@ -87,7 +93,8 @@ import Testing
                 directories: directories)
             let advice =
                 "for node 1 at \(addresses[0]), which may have newer data; start it; if it cannot return, or cannot "
-                + #"read its log, run "dqlite resume", which loses the writes that only it has"#
+                + #"read its log, run "dqlite resume", which loses "#
+                + (copiesFirst ? "the writes that only it has" : "nothing unless a data directory was restored")
             try await eventually {
                 try #require(cluster.ids.allSatisfy { cluster.node($0)?.status?.isServing != true })
                 return scene.hasLogged("Waiting " + advice)

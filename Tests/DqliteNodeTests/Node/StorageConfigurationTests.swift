@@ -88,7 +88,7 @@ import Testing
             ("logSegmentSize", { $0.logSegmentSize = 600 << 20 }),
         ] as [(String, @Sendable (inout DqliteNodeConfiguration.Storage) -> Void)])
     func rejectsInvalidSettings(name: String, change: @Sendable (inout DqliteNodeConfiguration.Storage) -> Void) {
-        let error = #expect(throws: DqliteNodeError.self) { try self.configuration(change).validate() }
+        let error = self.configuration(change).faults.first
         #expect(error?.code == .invalidConfiguration)
         #expect(error?.message.hasPrefix("storage.\(name) is ") == true)
     }

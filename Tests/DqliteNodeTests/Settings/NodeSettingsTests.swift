@@ -135,6 +135,55 @@ import Testing
         #expect(error?.message == "limits.dumps is 0, but must be at least 1")
     }
 
+    @Test func settingForBackupsHasItsEffectOrStopsTheStart() throws {
+        #expect(
+            self.problem(["backup-dir": ["d"], "backup-retention": ["90d"]])
+                == "--backup-retention has no effect without --backup-to; for --backup-dir, set --backup-count instead")
+        #expect(
+            self.problem(["backup-to": ["d"]], ["DQLITE_BACKUP_COUNT": "7"])
+                == "DQLITE_BACKUP_COUNT has no effect without --backup-dir; "
+                + "for --backup-to, set --backup-retention instead")
+        #expect(
+            self.problem(["backup-to": ["d"], "s3-region": ["r"]])
+                == "--s3-region has no effect without --backup-to with s3://; set that, or remove --s3-region")
+        let unset = ["DQLITE_BACKUP_TO": "", "DQLITE_BACKUP_RETENTION": "30d", "DQLITE_S3_REGION": "r"]
+        #expect(self.problem([:], unset)?.hasPrefix("the settings have 2 faults: (1) DQLITE_BACKUP_RETENTION") == true)
+        for name in ["backup-interval", "backup-to-interval"] { #expect(self.problem([name: ["1h"]]) != nil) }
+
+        // A program can add the location later, and can make the same mistake.
+        var node = try self.read([:], unset).node
+        node.continuousBackup.location = "s3://bucket"
+        try node.validate()
+        node.backups.count = 30
+        #expect(node.faults.map(\.message).first?.hasPrefix("backups.count has no effect") == true)
+    }
+
+    @Test func unknownVariableHidesNoOtherFault() {
+        let problem = self.problem(["permissions": ["list"]], ["DQLITE_MEMBRS": "a:1"]) ?? ""
+        #expect(problem.contains("DQLITE_MEMBRS") && problem.contains("--permissions"))
+    }
+
+    @Test func otherIdleSettingsOnlyWarn() throws {
+        let settings = try self.read(["role": ["standby"]])
+        try settings.node.validate()
+        #expect(
+            settings.warnings.map { "\($0.metadata)" }.contains { $0.contains("--role has no effect without --join") })
+    }
+
+    @Test func startNamesAllFaults() throws {
+        let variables = [
+            "DQLITE_MEMBRS": "a:1", "DQLITE_ENV_FILE": "/etc/dqlite/settings", "DQLITE_LEASES": "perhaps",
+            "DQLITE_MAXIMUM_DUMPS": "0", "DQLITE_BACKUP_COUNT": "3",
+        ]
+        let problem = try #require(self.problem([:], variables.merging(["DQLITE_VERSION": "0.10.0"]) { $1 }))
+        #expect(problem.hasPrefix("the settings have 5 faults") && variables.keys.allSatisfy(problem.contains))
+        #expect(problem.contains("set DQLITE_SETTINGS_FILE"))
+    }
+
+    @Test func wildcardInListOfMembersNamesTheRemedy() {
+        #expect(self.problem(["address": ["0.0.0.0:1"], "members": ["a:1"]])?.contains("set --advertise") == true)
+    }
+
     @Test func lineBreaksAtTheEndOfSecretDoNotCount() throws {
         try withTemporaryDirectory { path in
             for ending in ["", "\n", "\r\n", "\n\n"] {

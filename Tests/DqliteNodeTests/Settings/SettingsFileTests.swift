@@ -46,7 +46,7 @@ import Testing
         for name in ["DQLITE_BACKUP_TO", "DQLITE_DATA", "DQLITE_BACKUP_DIR", "DQLITE_S3_REGION"] {
             for value in ["s3://vault/shop   # nightly", "\"shop\"\t# nightly"] {
                 let error = #expect(throws: DqliteNodeError.self) { try read(name, value) }
-                #expect(error?.message.hasPrefix("\(name) contains a comment") == true)
+                #expect(error?.message.contains("\(name) contains a comment") == true)
             }
         }
         #expect(try read("DQLITE_BACKUP_TO", "'s3://vault/shop #1'").continuousBackup.location == "s3://vault/shop #1")

@@ -13,7 +13,7 @@ import Testing
     @Test(arguments: [
         "DQLITE_DATA_DIR=volume", "DQLITE_PERMISSIONS_FILE=rights", "DQLITE_BACKUP_URL=s3://bucket", "DQLITE_PEERS=a:1",
         "DQLITE_MEMBER=a:1", "DQLITE_JION=", "dqlite_members=a:1", "DQLITE_PORT=9001", "DQLITE_HTTP_PORT=8080",
-        "DQLITE_NAME=shop", "DQLITE_SERVICE_NAME=shop", "DQLITE_TLS=yes",
+        "DQLITE_NAME=shop", "DQLITE_SERVICE_NAME=shop", "DQLITE_TLS=yes", "DQLITE_ENV_FILE=settings",
     ])
     func unknownVariableIsAnError(line: String) {
         let error = #expect(throws: DqliteNodeError.self) { try self.read(line) }
@@ -25,12 +25,17 @@ import Testing
         "DQLITE_SERVICE_HOST=10.0.0.1", "DQLITE_SERVICE_PORT=9001", "DQLITE_CLIENT_SERVICE_PORT_HTTP=8080",
         "DQLITE_PORT=tcp://10.0.0.1:9001", "DQLITE_CLIENT_PORT=udp://[fd00::1]:9001",
         "DQLITE_PORT_9001_TCP=tcp://10.0.0.1:9001", "DQLITE_CLIENT_PORT_9001_TCP_ADDR=10.0.0.1",
-        "DQLITE_PORT_9001_TCP_PORT=9001", "DQLITE_NAME=/web/dqlite", "DQLITE_ENV_DQLITE_DATA=/data",
+        "DQLITE_PORT_9001_TCP_PORT=9001", "DQLITE_NAME=/web/dqlite",
         "DQLITE_SESSION_MODE=deferred", "DQLITE_TLS=no", "DQLITE_PROTOBUF_C=lib.a", "DQLITE_RECORD=1",
-        "DQLITE_PLANTED_DEFECT=a", "DQLITE=program", "dqlite_folder=a",
+        "DQLITE_PLANTED_DEFECT=a", "DQLITE_VERSION=0.10.0", "DQLITE=program", "dqlite_folder=a",
     ])
     func variableOfAnotherProgramIsNoSetting(line: String) throws {
         #expect(try self.read(line).warnings.isEmpty)
+    }
+
+    @Test func variableOfLinkedContainerIsNoSetting() throws {
+        let variables = ["DQLITE_NAME": "/web/dqlite", "DQLITE_ENV_DQLITE_DATA": "/data"]
+        #expect(try NodeSettings.program(flags: ["data-dir": ["d"]], variables: variables).warnings.isEmpty)
     }
 
     @Test func errorShowsNoSecret() {

@@ -4,6 +4,7 @@ import contextlib
 import datetime
 import re
 import shutil
+import time
 from pathlib import Path
 
 from ledger import Ledger
@@ -206,11 +207,12 @@ class Cluster:
         for template in self.kubernetes.spec["volumeClaimTemplates"]:
             assert all(pod.claims[template["metadata"]["name"]].spec == template["spec"] for pod in before.values())
 
-    def _scale_to_zero(self) -> str:
-        """Stops dqlite-2 before a write, and then the others. Returns the command that starts all again."""
+    def _scale_to_zero(self, seconds: int = 0) -> str:
+        """Stops dqlite-2 before a write, and the others after a time. Returns the command that starts all again."""
         down, up = blocks("Scale to zero and back")[0].splitlines()
         self._follow(down.replace("--replicas 0", "--replicas 2"))
         self.ledger.write()
+        time.sleep(seconds)
         self._follow(down)
         assert not self.kubernetes.pods
         return up
@@ -220,7 +222,8 @@ class Cluster:
 
     def scale_in_outage(self) -> None:
         worker = self.kubernetes.pods["dqlite-1"].worker
-        up = self._scale_to_zero()
+        # After a shutdown within 15 seconds, any majority would work.
+        up = self._scale_to_zero(seconds=17)
         worker.is_alive = False
         self._follow(up)
 

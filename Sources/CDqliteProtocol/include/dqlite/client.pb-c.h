@@ -1233,10 +1233,14 @@ struct  Dqlite__ServerResponse
    * Address at which the leader listens.
    */
   char *address;
+  /*
+   * A human-readable reason why the node helps to elect no leader until an operator acts, or empty.
+   */
+  char *wait_reason;
 };
 #define DQLITE__SERVER_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__server_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string }
+    , 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string }
 
 
 /*
@@ -1713,6 +1717,15 @@ struct  Dqlite__NodeReport
    */
   size_t n_foreign_nodes;
   char **foreign_nodes;
+  /*
+   * Whether the node has no vote, because its directory has got a new ID, as at each start with `--restored`.
+   */
+  protobuf_c_boolean renewed;
+  /*
+   * The settings that decide who may connect and do what, in a fixed order. A digest stands for the content of a file.
+   */
+  size_t n_access_settings;
+  Dqlite__LeaderSetting **access_settings;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1720,7 +1733,7 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
 
 
 /*

@@ -298,7 +298,9 @@ struct  Dqlite__RoundMark
    * space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and is receiving a message
    * with further ones. Bit 9 means that `pulse` and `pulses` are set, bit 10 that the sender is a voter in its own
    * configuration, and bit 11 that it is stopping, and asks the leader for two pulses. For AppendEntries, bit 12 means
-   * that the stopping receiver need not wait any longer.
+   * that the stopping receiver need not wait any longer. For a pre-vote, bit 13 means that the sender's log is damaged,
+   * and that the message names the last entry that the sender may still have. Bit 14 means that the sender checks the
+   * permissions of clients and could lead, or, for AppendEntries, that any such voter keeps up.
    */
   uint64_t flags;
   /*

@@ -449,7 +449,8 @@ struct  Dqlite__WitnessRecord
    */
   ProtobufCBinaryData directories;
   /*
-   * Their pulses, as in RoundMark.
+   * Their pulses, as in RoundMark. If the node has stopped cleanly while no majority stayed, one more word follows: the
+   * pulse with which it compares another voter's instead of its own, until it has caught up.
    */
   ProtobufCBinaryData pulses;
   /*

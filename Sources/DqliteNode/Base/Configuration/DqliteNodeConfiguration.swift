@@ -139,6 +139,8 @@ public struct DqliteNodeConfiguration: Sendable {
     struct Spelling: Sendable {
         var name: String
         var value: String?
+        /// Whether the user has written the setting. Otherwise, `name` is the way in which the user would.
+        var isGiven = false
     }
 
     /// How a node becomes a member of a cluster.

@@ -158,6 +158,17 @@ package final class DataDirectory: Sendable {
         }
     }
 
+    /// Durably gives the directory the ID under which a configuration lists its member, with the address and the move
+    /// that belong to that ID.
+    func setID(_ id: DirectoryID, of server: Configuration.Server) throws(DqliteNodeError) {
+        try self.changeIdentity { identity, record in
+            identity.directoryID = id.rawValue
+            identity.address = server.address
+            record = MoveRecord()
+            record.moves = Moves(endingWith: server.lastMove).bytes
+        }
+    }
+
     /// Durably records the address to which the member has moved without this directory. An empty one undoes that.
     func setMoved(to address: String) throws(DqliteNodeError) { try self.changeIdentity { $1.movedTo = address } }
 

@@ -45,3 +45,15 @@ public struct DqliteNodeError: Error, Hashable, Sendable, CustomStringConvertibl
 
     public var description: String { self.message }
 }
+
+extension DqliteNodeError {
+    /// Combines the faults of settings, so that an operator can correct all of them before the next start.
+    init(_ faults: [DqliteNodeError]) {
+        guard faults.count != 1 else {
+            self = faults[0]
+            return
+        }
+        let list: [String] = faults.enumerated().map { "(\($0.offset + 1)) \($0.element.message)" }
+        self.init(.invalidConfiguration, "the settings have \(faults.count) faults: \(list.joined(separator: "; "))")
+    }
+}

@@ -81,6 +81,20 @@ struct MemberChanges: Sendable {
         }
     }
 
+    /// Hands over whenever this node leads without permissions, and a healthy voter has some (rule 49). Runs until the
+    /// task is canceled.
+    func leaveLeadershipToPermissions() async throws {
+        while try await self.member.state.wait(until: { $0.isServing && $0.view.access.successor != nil }) {
+            guard let successor = self.member.state.current.view.access.successor else { continue }
+            self.member.logger.notice(
+                "Transferring the leadership, because this node has no permissions, but another voter has",
+                metadata: ["dqlite.peer": "\(successor)"])
+            try? await self.transferLeadership(to: successor)
+            // Each attempt pauses the writes, so wait before the next one.
+            try await self.member.state.wait(until: { !$0.isLeading }, atMost: self.consensus.electionTimeout * 4)
+        }
+    }
+
     /// Waits while the target of a transfer, or every possible one, has much left to apply. Writes continue meanwhile.
     private func waitUntilApplied(by target: NodeID?) async throws(EngineError) {
         let end: MonotonicInstant = .now + self.consensus.commitTimeout

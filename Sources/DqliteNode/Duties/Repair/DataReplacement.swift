@@ -42,7 +42,9 @@ final class DataReplacement: Sendable {
             return try directory.identity()
         }
         if let identity { try await self.checkIsNoCopy(identity, in: directory, founders) }
-        if directory.isRepairing { try await self.recallMembers(fromLog: directory.damaged + "/log") }
+        if directory.isRepairing, self.formerAddresses.isEmpty {
+            self.recallMembers(from: try await blocking { try? LogRemains(directory: directory.damaged + "/log") })
+        }
         var chosen = self.id.configured ?? founders?.id(of: self.address) ?? identity?.nodeID ?? last
         if chosen == nil, founders?.discovery == nil || directory.isRepairing { chosen = await self.formerID(founders) }
         return chosen ?? directory.formerID ?? self.id.fallback
@@ -61,10 +63,11 @@ final class DataReplacement: Sendable {
     }
 
     /// Reads the members from what is left of a log, unless they are known.
-    func recallMembers(fromLog path: String) async throws {
-        guard self.formerMembers.withLock({ $0.isEmpty }) else { return }
-        let stored = try await blocking { Log.readableConfigurations(ofDirectory: path) }
-        if let configuration = try? stored.last?.decoded() { self.remember(configuration) }
+    func recallMembers(from remains: LogRemains?) {
+        guard self.formerAddresses.isEmpty, let configuration = try? remains?.configurations.last?.decoded() else {
+            return
+        }
+        self.remember(configuration)
     }
 
     func remember(_ configuration: Configuration) {
@@ -95,15 +98,18 @@ final class DataReplacement: Sendable {
             "\(directory.identityPath) belongs to node \(identity.nodeID), which is running at \(identity.address)")
     }
 
+    /// Returns `false` if the node could never get a fresh copy.
+    func knowsOtherNodes(_ founders: Founders?) -> Bool {
+        founders?.discovery != nil || !self.otherAddresses(founders).isEmpty
+    }
+
     /// Waits until the other members have a leader, because this node cannot use its log or its identity. A leader has
     /// every committed entry, so the cluster then does not need these files.
     ///
     /// - Returns: `false` if the service has ended in the meantime.
-    /// - Throws: `error` if the node knows no other members.
-    func waitForLeader(after error: DqliteNodeError, as id: UInt64?, _ founders: Founders?) async throws -> Bool {
-        guard let problem = error.damage, founders?.discovery != nil || !self.otherAddresses(founders).isEmpty else {
-            throw error
-        }
+    func waitForLeader(because problem: String, as id: UInt64?, _ voter: DamagedVoter?, _ founders: Founders?) async
+        -> Bool
+    {
         // Without its identity, the node has the ID of its settings. In a list from DNS, its machine's name gives one.
         let named: UInt64? = founders?.discovery == nil ? founders?.id(of: self.address) : self.id.fallback
         let id: UInt64? = id ?? self.id.configured ?? named
@@ -116,18 +122,24 @@ final class DataReplacement: Sendable {
                     reminder = .now + .seconds(60)
                 }
                 // Another cluster may be running at some of these addresses, even with a single node of this ID.
-                for address in self.otherAddresses(await founders?.refreshed()) {
+                let addresses: [String] = self.otherAddresses(await founders?.refreshed())
+                for address in addresses {
                     let members = try? await self.peers.askLeader(knownTo: [address], ClusterRequest.members)
-                    guard let servers = members?.response.servers, servers.count > 1 else { continue }
-                    if servers.contains(where: { $0.serverID == id || $0.address == self.address }) { return true }
+                    guard let (response, leader) = members, response.servers.count > 1 else { continue }
+                    if response.servers.contains(where: { $0.serverID == id || $0.address == self.address }) {
+                        // A replaced leader that wakes from a pause still lists its members, but no databases (rule 6).
+                        if (try? await self.peers.ask(leader, ListDatabasesRequest())) != nil { return true }
+                        continue
+                    }
                     guard exchange(&isDue, with: false) else { continue }
                     self.logger.warning(
                         """
                         A leader lists no member with the ID or the address of this node; if the node has a new \
                         address, start it once with the --id that "dqlite member list" shows; if it was removed, \
                         move its data directory aside, and keep it
-                        """, metadata: ["server.address": "\(members?.leader ?? address)"])
+                        """, metadata: ["server.address": "\(leader)"])
                 }
+                await voter?.answer(at: addresses, with: self.peers)
                 return false
             }
         }

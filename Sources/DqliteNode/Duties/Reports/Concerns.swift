@@ -49,8 +49,9 @@ extension NodeReport {
         if (self.continuousBackup == nil) != (leader.continuousBackup == nil) {
             concerns.append("has \(self.continuousBackup == nil ? "no" : "a") --backup-to, unlike the leader")
         }
-        for setting in leader.leaderSettings
-        where self.leaderSettings.contains(where: { $0.name == setting.name && $0 != setting }) {
+        let own: [LeaderSetting] = self.leaderSettings + self.accessSettings
+        for setting in leader.leaderSettings + leader.accessSettings
+        where own.contains(where: { $0.name == setting.name && $0 != setting }) {
             concerns.append("has another --\(setting.name) than the leader")
         }
         if !["", "require"].contains(self.tlsMode) { concerns.append("still accepts plain text") }

@@ -84,7 +84,10 @@ struct Figure: Sendable {
             value: { $0.continuousBackup.map { $0.error.isEmpty ? 0 : 1 } }),
         Figure(
             label: "dqlite_node_settings_checksum", "A checksum of the settings that should be equal on all members",
-            value: Self.settingsChecksum),
+            value: { Self.checksum(of: $0.leaderSettings) }),
+        Figure(
+            label: "dqlite_node_access_checksum", "A checksum of the permissions, the authorities, and the mode of TLS",
+            value: { Self.checksum(of: $0.accessSettings) }),
         Figure(
             label: "dqlite_node_certificate_expiry_timestamp_seconds",
             "When the node's certificate or its authority expires, in seconds since 1970", value: Self.expiry),
@@ -106,10 +109,9 @@ struct Figure: Sendable {
             of: { $0.role == .voter || $0.awaited }, member: { $0.awaited ? 1 : 0 }),
     ]
 
-    private static func settingsChecksum(_ report: NodeReport) -> Double? {
-        guard !report.leaderSettings.isEmpty else { return nil }
-        let text: String = report.leaderSettings.map { "\($0.name)=\($0.text)\n" }.joined()
-        return Double(SHA256.hash(Array(text.utf8)).prefix(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) })
+    private static func checksum(of settings: [LeaderSetting]) -> Double? {
+        guard !settings.isEmpty else { return nil }
+        return Double(SHA256.checksum(Array(settings.map { "\($0.name)=\($0.text)\n" }.joined().utf8)))
     }
 
     private static func expiry(_ report: NodeReport) -> Double? {

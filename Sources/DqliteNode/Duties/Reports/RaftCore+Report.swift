@@ -18,7 +18,8 @@ extension RaftCore {
         if self.shortages.log.exists { report.problem = "its log cannot grow; the disk may be full" }
         if let problem = self.shortages.apply.problem { report.problem = "it cannot apply entries: \(problem)" }
         let awaited: [Configuration.Server] = self.awaitedVoters
-        if !awaited.isEmpty { report.problem = "it waits \(awaited.waitAdvice)" }
+        if let wait = self.wait { report.problem = "it waits \(wait.advice)" }
+        report.renewed = self.raft.isRenewed
         let peers = self.raft.peers
         let unknown: [Configuration.Server] = awaited.filter { self.raft.configuration[$0.id] == nil }
         report.members = (self.raft.configuration.servers + unknown).map { server in

@@ -16,6 +16,8 @@ struct Reporter: Sendable {
     let definitions: LoadedDefinitions
     let security: NodeSecurity?
     let leaderSettings: [LeaderSetting]
+    /// The warning about a setting that should have been removed, or `nil` if there is none.
+    let settingWarning: String?
     let founders: Founders?
     /// Until when a node is not ready without a recorded address. The leader never records one that it cannot reach,
     /// and such a node works at its former address.
@@ -35,11 +37,13 @@ struct Reporter: Sendable {
                 report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"
             }
             report.describeMachine(of: self.data.directory.path)
-            report.warnings = [self.member.greeter.copyWarning, self.backup.warning].compactMap(\.self)
+            report.warnings = [self.member.greeter.copyWarning, self.backup.warning, self.settingWarning].compactMap(
+                \.self)
             if report.serving { report.warnings += self.moveWarnings }
             self.compareWithList(&report)
             self.addForeignCallers(to: &report)
             report.leaderSettings = self.leaderSettings
+            report.accessSettings = NodeSecurity.accessSettings(of: self.security)
             report.continuousBackup = self.backup.report()
             report.backupAgeMilliseconds = self.schedule.lastAge.map { max(1, $0.wholeMilliseconds) } ?? 0
             report.backupError = self.schedule.lastError ?? ""
@@ -87,6 +91,7 @@ struct Reporter: Sendable {
     /// Returns why this node is not a member that has current data, or `nil` if it is one. Takes up to a second.
     func obstacleToReadiness() async -> String? {
         if self.member.state.current.removal != nil { return "this node was removed from the cluster" }
+        if let wait = self.member.driver.view.wait { return "this node waits \(wait.advice.printable)" }
         guard self.member.isMember, let own = self.member.driver.view.configuration[self.member.id] else {
             return "this node is not a member of a cluster"
         }

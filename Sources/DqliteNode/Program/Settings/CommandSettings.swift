@@ -19,7 +19,9 @@ package struct CommandSettings: Sendable {
     package init(file path: String) throws {
         let relevant = Setting.tls + [.members, .join, .address, .advertise]
         var values: [String: SettingValue] = [:]
-        for value in try SettingsFile.read(path, from: SmallFile.Cache()) { values[value.name] = value }
+        let (lines, faults) = try SettingsFile.read(path, from: SmallFile.Cache())
+        guard faults.isEmpty else { throw DqliteNodeError(faults) }
+        for value in lines { values[value.name] = value }
         var settings = NodeSettings.program
         for setting in relevant {
             if let value = values[setting.variable], !value.text.isEmpty { try setting.apply(value, &settings) }

@@ -10,20 +10,32 @@ extension DqliteNodeConfiguration {
         return setting.property ?? setting.variable
     }
 
-    /// Throws a ``DqliteNodeError`` that names the first invalid setting.
-    func validate() throws(DqliteNodeError) {
-        _ = try self.address.tcpEndpoint(self.name(of: .address), ports: 0...65535)
-        _ = try self.advertisedAddress?.tcpEndpoint(self.name(of: .advertise))
-        guard !self.dataDirectory.isEmpty, !self.dataDirectory.utf8.contains(0) else {
-            throw Self.error("\(self.name(of: .dataDirectory)) must not be empty or contain NUL")
-        }
+    /// The errors for all settings whose values are invalid, alone or together.
+    var faults: [DqliteNodeError] {
+        var faults: [DqliteNodeError] = Setting.all.compactMap { self.violation(of: $0) }
         let settings = NodeSettings(self)
-        for setting in Setting.all {
-            guard let violation = setting.violation(settings) else { continue }
-            throw Self.error("\(self.name(of: setting)) is \(setting.show(settings) ?? ""), but must be \(violation)")
+        for setting in Setting.all where setting.need?.isStrict == true {
+            if let reason = settings.idleness(of: setting) { faults.append(Self.error(reason)) }
         }
-        try self.validateSecurity()
-        try self.validateStart()
+        func check(_ body: () throws(DqliteNodeError) -> Void) { do { try body() } catch { faults.append(error) } }
+        check { () throws(DqliteNodeError) in
+            _ = try self.address.tcpEndpoint(self.name(of: .address), ports: 0...65535)
+            _ = try self.advertisedAddress?.tcpEndpoint(self.name(of: .advertise))
+            try self.validateStart()
+        }
+        if self.dataDirectory.isEmpty || self.dataDirectory.utf8.contains(0) {
+            faults.append(Self.error("\(self.name(of: .dataDirectory)) must not be empty or contain NUL"))
+        }
+        check(self.validateSecurity)
+        return faults
+    }
+
+    /// Returns the error for a setting whose value is out of its range, or `nil` if it is valid.
+    func violation(of setting: Setting) -> DqliteNodeError? {
+        let settings = NodeSettings(self)
+        return setting.violation(settings).map {
+            Self.error("\(self.name(of: setting)) is \(setting.show(settings) ?? ""), but must be \($0)")
+        }
     }
 
     /// Throws an error if the node opens no port, although other nodes must reach it.
@@ -63,7 +75,9 @@ extension DqliteNodeConfiguration {
         switch self.start {
         case .members(let addresses):
             guard addresses.contains(own) else {
-                throw Self.error("\(members) does not include the address of this node, \(own)")
+                let isWildcard: Bool = own.host.map(DqliteAddress.wildcards.contains) == true
+                let advice: String = isWildcard ? "; set \(self.name(of: .advertise)) to its address in the list" : ""
+                throw Self.error("\(members) does not include the address of this node, \(own)\(advice)")
             }
             guard Set(addresses).count == addresses.count else {
                 throw Self.error("\(members) contains an address twice")

@@ -19,6 +19,8 @@ package struct NodeSettings: Sendable {
     /// The parts of `node.tls`, which are empty if they are missing.
     var tls: DqliteTLSConfiguration
     let files = SmallFile.Cache()
+    /// The errors so far, while the settings are being read.
+    private var faults: [DqliteNodeError] = []
     private(set) var warnings: [(message: Logger.Message, metadata: Logger.Metadata)] = []
 
     package init(_ node: DqliteNodeConfiguration) {
@@ -43,59 +45,81 @@ package struct NodeSettings: Sendable {
     ///   - flags: The values of each flag by the name of its setting, or `nil` if the program has no flags.
     ///   - variables: The environment.
     ///   - fallbacks: Further sources of variables.
-    ///   - shared: The part of a node's settings file that a command uses.
+    ///   - shared: The part of a node's settings file that a command uses, or `nil` for a node.
     ///   - file: The path of a settings file, unless a flag or a variable names it.
+    /// - Throws: One error that names all faults.
     package func reading(
         flags: [String: [String]]? = nil, variables: [String: String] = [:], fallbacks: [[String: String]] = [],
-        shared: CommandSettings = CommandSettings(), file: String? = nil
+        shared: CommandSettings? = nil, file: String? = nil
     ) throws -> NodeSettings {
         var settings = self
         var values = Self.values(ofFlags: flags ?? [:])
         for source in [variables] + fallbacks {
             let source: [SettingValue] = source.sorted { $0.key < $1.key }.map(Self.value)
-            if let unknown = source.first(where: \.isUnknown) { throw unknown.unknownError }
+            settings.faults += source.filter { $0.isUnknown(among: source) }.map(\.unknownError)
             settings.add(source, to: &values)
         }
-        settings.add(shared.values, to: &values)
+        settings.add(shared?.values ?? [], to: &values)
         if let path = values[Setting.settingsFile.name]?.text ?? file {
+            // Without the file, all other faults could be false.
             settings.add(try settings.values(inFile: path), to: &values)
         }
+        let known: Int = settings.faults.count
         for setting in Setting.all {
-            guard let value = values[setting.name] else { continue }
-            // Such a value would appear in messages, for example as a path.
-            guard setting.name == Setting.secret.name || !value.text.contains(Setting.secret.variable + "=") else {
-                throw value.error("\(value.name) contains the setting \(Setting.secret.variable); separate the two")
-            }
-            try Self.checkHasNoComment(value)
-            try setting.apply(value, &settings)
+            if let value = values[setting.name] { settings.attempt { try $0.apply(value, to: setting) } }
         }
+        let hasAllValues: Bool = settings.faults.count == known
         for setting in Setting.all {
             let usual = flags == nil ? setting.variable : setting.flag ?? setting.variable
             settings.node.spellings[setting.name] = .init(
-                name: values[setting.name]?.name ?? usual, value: setting.show(settings))
+                name: values[setting.name]?.name ?? usual, value: setting.show(settings),
+                isGiven: values[setting.name] != nil)
         }
         if let file = values[Setting.secretFile.name] {
             settings.node.spellings[Setting.secret.name]?.name = "the secret in \(file.name)"
         }
-        // The two intervals have similar names.
-        if let value = values["backup-interval"], values["backup-to-interval"] == nil,
-            settings.node.backups.directory == nil, settings.node.continuousBackup.location != nil
-        {
-            settings.warn(
-                "This interval applies only to --backup-dir; for the continuous backup, set --backup-to-interval",
-                ["dqlite.setting": "\(value.name)"])
-        }
-        if let value = values[Setting.role.name], settings.role != .voter, settings.join == nil {
-            settings.warn(
-                #"This role applies only with --join; to change a role, use "dqlite member assign""#,
-                ["dqlite.setting": "\(value.name)"])
-        }
-        try settings.setStart(values)
-        try settings.setTLS(values)
+        // A list that could not be parsed would look as if it were missing.
+        if hasAllValues { settings.attempt { try $0.setStart(values) } }
+        settings.attempt { try $0.setTLS(values) }
         if let value = values[Setting.callTimeout.name], let violation = Setting.callTimeout.violation(settings) {
-            throw value.error(mustBe: violation)
+            settings.faults.append(value.error(mustBe: violation))
+        }
+        guard settings.faults.isEmpty else {
+            // A command has only a part of a node's settings.
+            guard shared == nil else { throw DqliteNodeError(settings.faults) }
+            let isComplete: Bool = settings.faults.count == known && !settings.node.dataDirectory.isEmpty
+            throw DqliteNodeError(settings.faults + (isComplete ? settings.node.faults : settings.laterFaults(values)))
+        }
+        for setting in Setting.all where setting.need?.isStrict == false {
+            if let reason = settings.idleness(of: setting) {
+                settings.warn("A setting has no effect", ["reason": "\(reason)"])
+            }
         }
         return settings
+    }
+
+    /// Returns the faults of single settings that a node would find at its start, unless an earlier one explains them.
+    private func laterFaults(_ values: [String: SettingValue]) -> [DqliteNodeError] {
+        Setting.all.compactMap { setting in
+            if let violation = self.node.violation(of: setting) { return violation }
+            guard let need = setting.need, need.isStrict, values[need.setting] == nil else { return nil }
+            return self.idleness(of: setting).map { DqliteNodeError(.invalidConfiguration, $0) }
+        }
+    }
+
+    private mutating func attempt(_ body: (inout NodeSettings) throws -> Void) {
+        do { try body(&self) } catch {
+            self.faults.append(error as? DqliteNodeError ?? DqliteNodeError(.invalidConfiguration, "\(error)"))
+        }
+    }
+
+    private mutating func apply(_ value: SettingValue, to setting: Setting) throws {
+        // Such a value would appear in messages, for example as a path.
+        guard setting.name == Setting.secret.name || !value.text.contains(Setting.secret.variable + "=") else {
+            throw value.error("\(value.name) contains the setting \(Setting.secret.variable); separate the two")
+        }
+        try Self.checkHasNoComment(value)
+        try setting.apply(value, &self)
     }
 
     /// Logs the warnings about the settings.
@@ -149,10 +173,16 @@ package struct NodeSettings: Sendable {
 
     private mutating func values(inFile path: String) throws -> [SettingValue] {
         var values: [String: SettingValue] = [:]
-        for value in try SettingsFile.read(path, from: self.files) where !value.isFromPlatform {
-            guard Setting.all.contains(where: { $0.variable == value.name }) else { throw value.unknownError }
+        let (lines, malformed) = try SettingsFile.read(path, from: self.files)
+        self.faults += malformed
+        for value in lines where !value.isFromPlatform(among: lines) {
+            guard Setting.all.contains(where: { $0.variable == value.name }) else {
+                self.faults.append(value.unknownError)
+                continue
+            }
             guard value.name != Setting.settingsFile.variable else {
-                throw value.error("a settings file cannot name another one; remove \(value.name)")
+                self.faults.append(value.error("a settings file cannot name another one; remove \(value.name)"))
+                continue
             }
             if values.updateValue(value, forKey: value.name) != nil {
                 self.warn("A setting appears twice; using the later line", ["dqlite.setting": "\(value.name)"])

@@ -66,7 +66,9 @@ extension Setting {
             """)
 
     static let role = Setting(
-        "role", .role, \.role, property: "start", help: "The role of a node that joins a cluster.")
+        "role", .role, \.role, property: "start",
+        help: #"The role of a node that joins a cluster. To change it later, use "dqlite member assign"."#
+    ).needing(Need(setting: "join", isStrict: false) { $0.join != nil || $0.role == .voter })
 
     static let id = Setting(
         "id", SettingFormat.number.from(1).optional, \.node.id, property: "id",
@@ -81,7 +83,8 @@ extension Setting {
         "restored", .yesOrNo, \.node.isRestored, property: "isRestored", form: .toggle,
         help: """
             The data directory or its machine was restored to an earlier time. The node does not vote until a leader \
-            has brought it up to date. Use this for one start, and only on a minority of the voters.
+            has brought it up to date. Use this for one start, and only on a minority of the voters. The status warns \
+            until you have restarted the node without it.
             """)
 
     static let http = Setting(

@@ -1,5 +1,15 @@
 /// The settings of backups.
 extension Setting {
+    private static let directory = Need(setting: "backup-dir") { $0.node.backups.directory != nil }
+    private static let location = Need(setting: "backup-to") { $0.node.continuousBackup.isEnabled }
+    private static let bucket = Need(setting: "backup-to", value: " with s3://") { settings in
+        let backup = settings.node.continuousBackup
+        guard backup.storage == nil, let location = backup.location else { return false }
+        // An invalid location has its own error.
+        if case .directory = BackupLocation(location) { return false }
+        return true
+    }
+
     static let scheduledBackups: [Setting] = [
         Setting(
             "backup-dir", SettingFormat.path.optional, \.node.backups.directory, property: "backups.directory",
@@ -14,10 +24,12 @@ extension Setting {
             help: """
                 The time from the end of a scheduled backup in --backup-dir to the start of the next one. For the \
                 continuous backup, use --backup-to-interval.
-                """),
+                """
+        ).needing(Self.directory.with(counterpart: "backup-to-interval")),
         Setting(
             "backup-count", .count.from(1), \.node.backups.count, property: "backups.count",
-            help: "The number of scheduled backups to keep in --backup-dir."),
+            help: "The number of scheduled backups to keep in --backup-dir."
+        ).needing(Self.directory.with(counterpart: "backup-retention")),
     ]
 
     static let continuousBackup: [Setting] =
@@ -26,7 +38,8 @@ extension Setting {
             Setting(
                 "backup-to-interval", .duration.from(.milliseconds(100), to: .seconds(86400)),
                 \.node.continuousBackup.interval, property: "continuousBackup.interval",
-                help: "The time between two restore points that the leader stores in --backup-to."),
+                help: "The time between two restore points that the leader stores in --backup-to."
+            ).needing(Self.location.with(counterpart: "backup-interval")),
             .backupRetention,
         ] + Self.s3
 
@@ -36,7 +49,8 @@ extension Setting {
         help: """
             How long the continuous backup in --backup-to keeps its restore points. For scheduled backups, use \
             --backup-count.
-            """)
+            """
+    ).needing(Self.location.with(counterpart: "backup-count"))
 
     package static let backupTo = Setting(
         "backup-to", Self.url.optional, \.node.continuousBackup.location, property: "continuousBackup.location",
@@ -61,7 +75,7 @@ extension Setting {
             "s3-ca", SettingFormat.path.optional, \.node.continuousBackup.s3.ca, property: "continuousBackup.s3.ca",
             help: "A PEM file with the CAs to trust for S3. The default is AWS_CA_BUNDLE, or else the system's CAs."
         ),
-    ]
+    ].map { $0.needing(Self.bucket) }
 
     /// A text that can contain a key by mistake. It is accepted first, because the error of a parser would quote it.
     private static var url: SettingFormat<String> {

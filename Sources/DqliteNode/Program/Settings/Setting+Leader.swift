@@ -15,12 +15,7 @@ extension DqliteNodeConfiguration {
     var leaderSettings: [LeaderSetting] {
         let settings = NodeSettings(self)
         func values(_ names: [String]) -> [LeaderSetting] {
-            names.map { name in
-                guard let setting = Setting.all.first(where: { $0.name == name }) else {
-                    preconditionFailure("there is no setting \(name)")
-                }
-                return LeaderSetting(name: name, text: setting.show(settings) ?? "")
-            }
+            names.map { LeaderSetting(name: $0, text: Setting.named($0).show(settings) ?? "") }
         }
         guard self.continuousBackup.isEnabled else { return values(Setting.ofLeader) }
         let location = LeaderSetting(name: Setting.backupTo.name, text: self.continuousBackup.comparablePlace)

@@ -72,7 +72,11 @@ extension Setting {
 
     static let insecure = Setting(
         "insecure", .yesOrNo, \.node.allowsInsecureAddress, property: "allowsInsecureAddress", form: .toggle,
-        help: "Allow an address that other machines can reach, although the node accepts plain text.")
+        help: "Allow an address that other machines can reach, although the node accepts plain text."
+    ).needing(
+        Need(setting: "tls-mode", value: " accept or use", isStrict: false) {
+            !$0.node.requiresTLS || !$0.node.allowsInsecureAddress
+        })
 
     private static func secret(in value: SettingValue) -> ClusterSecret {
         let literal = Array(value.literal.utf8)

@@ -14,6 +14,26 @@ package struct Setting: Sendable {
         case variableOnly
     }
 
+    /// The condition under which a setting has an effect.
+    struct Need: Sendable {
+        /// The setting that makes the condition hold.
+        let setting: String
+        /// The words that follow the name of that setting, and that say which of its values count.
+        var value = ""
+        /// Whether a node refuses to start otherwise, because its operator would rely on a backup that differs from
+        /// the real one. If not, it warns.
+        var isStrict = true
+        let isMet: @Sendable (NodeSettings) -> Bool
+        /// A setting that does the same for another feature, or `nil` if there is none.
+        var counterpart: String?
+
+        func with(counterpart: String) -> Need {
+            var need: Need = self
+            need.counterpart = counterpart
+            return need
+        }
+    }
+
     /// The flag without its dashes.
     package let name: String
     /// The name in the environment and in a settings file.
@@ -26,6 +46,8 @@ package struct Setting: Sendable {
     package let choices: [String]
     /// Whether an empty variable is an error. Otherwise, it has no effect.
     let rejectsEmptyVariable: Bool
+    /// The condition under which the setting has an effect, or `nil` if it always has one.
+    private(set) var need: Need?
     /// Returns the value as a user would write it, or `nil` if there is none or it is secret.
     package let show: @Sendable (NodeSettings) -> String?
     /// Parses and stores a value.
@@ -76,6 +98,19 @@ package struct Setting: Sendable {
         self.show = { _ in nil }
         self.apply = apply
         self.violation = { _ in nil }
+    }
+
+    func needing(_ need: Need) -> Setting {
+        var setting: Setting = self
+        setting.need = need
+        return setting
+    }
+
+    static func named(_ name: String) -> Setting {
+        guard let setting = Self.all.first(where: { $0.name == name }) else {
+            preconditionFailure("there is no setting \(name)")
+        }
+        return setting
     }
 
     private static func variable(for name: String) -> String {

@@ -2,9 +2,17 @@ import DqliteFiles
 
 /// Reads a file with lines of the form `DQLITE_NAME=VALUE`.
 enum SettingsFile {
-    /// Returns the values in the order of their lines.
-    static func read(_ path: String, from files: SmallFile.Cache) throws(DqliteNodeError) -> [SettingValue] {
-        try TextFile.lines(of: path, from: files).map(self.value)
+    /// Returns the values in the order of their lines, and the errors for the lines that have none.
+    static func read(_ path: String, from files: SmallFile.Cache) throws(DqliteNodeError) -> (
+        values: [SettingValue], faults: [DqliteNodeError]
+    ) {
+        var (values, faults): ([SettingValue], [DqliteNodeError]) = ([], [])
+        for line in try TextFile.lines(of: path, from: files) {
+            do { values.append(try self.value(in: line)) } catch { faults.append(error) }
+        }
+        // Such a file is no settings file, and may have thousands of lines.
+        if values.isEmpty, let first = faults.first { throw first }
+        return (values, faults)
     }
 
     private static func value(in source: TextFile.Line) throws(DqliteNodeError) -> SettingValue {

@@ -4,10 +4,14 @@ package import DqliteRaft
 
 /// The state of the cluster, as far as a node knows it.
 package struct ClusterView: Hashable, Sendable {
+    /// Increases with each change, because several threads publish views.
+    var number: UInt64 = 0
     var term = Term.zero
     var role = RaftRole.follower
     package var leader: NodeID?
     var configuration = Configuration()
+    var wait: Wait?
+    var access = Access()
 
     /// The leader, if it is known and a member.
     var leaderServer: Configuration.Server? { self.leader.flatMap { self.configuration[$0] } }

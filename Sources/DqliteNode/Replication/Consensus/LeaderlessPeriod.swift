@@ -26,6 +26,7 @@ struct LeaderlessPeriod: Sendable {
     ) {
         guard let server = configuration[sender] else { return }
         self.contacts[sender] = now
+        if message.report.hasLostLog { self.record(sender, hasData: false) }
         guard case .requestVoteResult(let result) = message else { return }
         self.record(sender, hasData: server.accepts(result.directory))
     }

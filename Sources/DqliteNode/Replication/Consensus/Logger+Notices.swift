@@ -7,11 +7,14 @@ extension Logger {
         switch notice {
         // A node that was removed cannot tell whether the cluster lacks a majority.
         case .noMajority where state.removal != nil: break
+        // Its own notice has better advice.
+        case .noMajority where state.view.wait == .forVote: break
         case .noMajority(let missing):
             self.error(
                 """
                 The cluster has no leader, because too many voters are missing; start the silent nodes, or repair \
-                the connections to them; run "dqlite recover" only if their data is lost forever
+                the connections to them; see "dqlite status", and run "dqlite recover" only if their data is lost \
+                forever
                 """, metadata: missing.metadata(transport))
         case .cannotCommit(let missing):
             self.error(
@@ -44,12 +47,20 @@ extension Logger {
                 The data directory of a member was restored from an old copy, or has lost entries; the member does \
                 not vote until a leader has brought it up to date, or it has heard from all other voters
                 """, metadata: ["dqlite.peer": "\(id)", "server.address": "\(address ?? "")"])
-        case .waiting(let voters):
-            self.error("Waiting \(voters.waitAdvice.printable)", metadata: ["dqlite.awaited": "\(voters.names)"])
+        case .waiting(let wait):
+            var metadata: Logger.Metadata = [:]
+            if case .forVoters(let voters, _) = wait { metadata["dqlite.awaited"] = "\(voters.names)" }
+            self.error("Waiting \(wait.advice.printable)", metadata: metadata)
         case .resumed(let voters):
             self.warning(
-                "Resuming without absent voters; the writes that only they have are lost",
+                "Resuming without absent voters; if a directory was restored, the writes that only they have are lost",
                 metadata: ["dqlite.absent": "\(voters.names)"])
+        case .lacksPermissions:
+            self.warning(
+                """
+                This node has no permissions, but another voter has; it leaves the leadership and the reads of remote \
+                clients to such a voter; give all nodes the same --permissions
+                """)
         case .cannotSaveWitnessState(let reason):
             self.warning(
                 "Cannot save the state that exposes restored directories; the node continues, and tries again",

@@ -25,11 +25,13 @@ extension RaftCore {
         case logLimitReached(dropped: [LogRetention.Holder], size: Int)
         /// The data directory of a member, which may be this node, has been seen in a later state.
         case restored(NodeID, address: String?)
-        /// This node does not vote until these voters respond.
-        case waiting([Configuration.Server])
+        /// This node does not vote.
+        case waiting(Wait)
         /// An operator has ended the wait for these voters.
         case resumed([Configuration.Server])
         /// The node cannot save its pulse and its sightings. The text says why.
         case cannotSaveWitnessState(String)
+        /// This node has no permissions, but a healthy voter has.
+        case lacksPermissions
     }
 }

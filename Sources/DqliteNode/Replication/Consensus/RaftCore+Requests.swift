@@ -96,7 +96,7 @@ extension RaftCore {
         do throws(RaftError) {
             // A damaged engine may never finish its transactions.
             guard isQuiet || self.raft.isDamaged else { throw .queueFull(limit: 0) }
-            try self.raft.transferLeadership(to: transfer.target)
+            try self.raft.transferLeadership(to: transfer.target, preferring: self.permissions.members)
             let deadline = now + self.settings.transferTimeout
             self.transfer?.deadline = deadline
         } catch {
@@ -106,8 +106,14 @@ extension RaftCore {
 
     /// Ends a leadership transfer that has failed, and lets the engine continue.
     mutating func failTransfer() {
-        guard let done = self.transfer.take()?.done else { return }
+        guard let transfer = self.transfer.take() else { return }
         self.actions.resumesWrites = true
-        self.actions.done.append { done(.failure(.rejected(FailureCode.error, "leadership transfer failed"))) }
+        // A voter that cannot take over is not healthy, so remote clients must not wait for it.
+        if self.raft.role == .leader, transfer.hasStarted,
+            transfer.target.map(self.permissions.members.contains) == true
+        {
+            self.set(defers: false)
+        }
+        self.actions.done.append { transfer.done(.failure(.rejected(FailureCode.error, "leadership transfer failed"))) }
     }
 }

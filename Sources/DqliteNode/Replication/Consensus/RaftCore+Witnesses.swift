@@ -8,8 +8,8 @@ extension RaftCore {
     struct Witnesses {
         /// The number of ticks since the node started.
         var ticks = 0
-        /// The voters that the last notice has named, and its time.
-        var reported: (voters: [NodeID], time: MonotonicInstant)?
+        /// The wait that the last notice has named, and its time. It is `nil` while the node does not wait.
+        var reported: (wait: Wait, time: MonotonicInstant)?
         var hasFailedToSave = false
         /// Called when the node may stop.
         var leaving: (@Sendable () -> Void)?
@@ -19,6 +19,13 @@ extension RaftCore {
 
     /// The voters without which this node does not vote.
     var awaitedVoters: [Configuration.Server] { self.raft.awaitedVoters.map(self.voter) }
+
+    /// The reason why this node helps to elect no leader until an operator acts, or `nil` if there is none.
+    var wait: Wait? {
+        if self.raft.isStranded { return .forVote }
+        let voters: [Configuration.Server] = self.awaitedVoters
+        return voters.isEmpty ? nil : .forVoters(voters, isExposed: self.raft.isRestored)
+    }
 
     /// A restored node does not know the address of a member that has joined after its copy was made.
     private func voter(_ id: NodeID) -> Configuration.Server {
@@ -40,14 +47,13 @@ extension RaftCore {
     }
 
     private mutating func reportWait(now: MonotonicInstant) {
-        let voters: [NodeID] = self.raft.awaitedVoters
-        guard !voters.isEmpty else {
+        guard let wait = self.wait else {
             self.witnesses.reported = nil
             return
         }
-        if let last = self.witnesses.reported, last.voters == voters, now - last.time < Self.reminderInterval { return }
-        self.witnesses.reported = (voters, now)
-        self.actions.notices.append(.waiting(self.awaitedVoters))
+        if let last = self.witnesses.reported, last.wait == wait, now - last.time < Self.reminderInterval { return }
+        self.witnesses.reported = (wait, now)
+        self.actions.notices.append(.waiting(wait))
     }
 
     mutating func savedWitnessState(_ error: LogError?) {
@@ -84,15 +90,5 @@ extension RaftCore {
 extension [Configuration.Server] {
     var names: String {
         self.map { $0.address.isEmpty ? "node \($0.id)" : "node \($0.id) at \($0.address)" }.joined(separator: " and ")
-    }
-
-    /// The advice in the log and the report of a node that waits for these voters.
-    var waitAdvice: String {
-        let (advice, has): (String, String) =
-            self.count == 1
-            ? ("start it; if it cannot return, or cannot read its log", "it has")
-            : ("start them; if they cannot return, or cannot read their logs", "they have")
-        return "for \(self.names), which may have newer data; \(advice), "
-            + #"run "dqlite resume", which loses the writes that only \#(has)"#
     }
 }

@@ -31,6 +31,8 @@ package struct RaftCore: Sendable {
         package var lowSpace = 32 << 20
         /// The maximum size of the entries that the log receives at once, in bytes.
         package var maximumBatchSize = 32 << 20
+        /// Whether the node checks the permissions of clients.
+        var hasPermissions = false
 
         package init(raft: RaftSettings, commitTimeout: Duration) {
             self.raft = raft
@@ -42,6 +44,7 @@ package struct RaftCore: Sendable {
             // A single write of the log never spans files, and a nearly full disk has no space for a file that is
             // larger than usual.
             self.maximumBatchSize = min(self.maximumBatchSize, configuration.storage.logSegmentSize / 4)
+            self.hasPermissions = configuration.permissionsFile != nil
         }
 
         /// The space below which a node reports that its log or its database files cannot grow.
@@ -98,6 +101,8 @@ package struct RaftCore: Sendable {
         case leave(@Sendable () -> Void)
         /// Ends the wait for absent voters (rule 47).
         case resume(Done)
+        /// The node begins to stop, before it transfers its leadership.
+        case stopping
     }
 
     /// Work that must be done in order, before anything else changes the ``RaftCore``.
@@ -192,6 +197,7 @@ package struct RaftCore: Sendable {
     var actions = Actions()
     var repair = Repair()
     var witnesses = Witnesses()
+    var permissions = PermissionWatch()
 
     // Ticks and catching up.
 
@@ -232,6 +238,7 @@ package struct RaftCore: Sendable {
         self.storage = RaftStorage(maximumBatchSize: settings.maximumBatchSize)
         self.nextTick = now + settings.raft.tickInterval
         self.pace = CatchUpPace(messageSize: settings.raft.maximumCatchUpSize)
+        self.updatePermissions()
     }
 
     // MARK: Events
@@ -243,6 +250,7 @@ package struct RaftCore: Sendable {
             self.leaderless?.received(message, from: sender, self.raft.configuration, now: now)
             self.note(sender, isRestored: message.report.isRestored)
             self.raft.step(message, from: sender)
+            self.notePermissions(in: message, from: sender)
         case .contact(let node):
             self.lastPart = now
             self.raft.contact(from: node)
@@ -290,6 +298,9 @@ package struct RaftCore: Sendable {
             self.raft.prepareToStop()
             self.witnesses.leaving = done
         case .resume(let done): self.resume(done)
+        case .stopping:
+            self.permissions.isStopping = true
+            self.updatePermissions()
         }
     }
 
@@ -418,6 +429,7 @@ package struct RaftCore: Sendable {
             work.items.append(.own(entry, proposal.completion))
         } else if entry.kind == .barrier, entry.term == self.raft.term, self.raft.role == .leader {
             work.items.append(.lead(entry))
+            self.updatePermissions()
         } else {
             work.items.append(.foreign(entry))
         }
@@ -455,10 +467,12 @@ package struct RaftCore: Sendable {
         let hasChanged =
             self.view.role != self.raft.role || self.view.leader != self.raft.leader
             || self.view.term != self.raft.term || self.view.configuration != self.raft.configuration
+            || self.view.wait != self.witnesses.reported?.wait || self.view.access != self.permissions.access
         guard hasChanged else { return }
         self.view = ClusterView(
-            term: self.raft.term, role: self.raft.role, leader: self.raft.leader,
-            configuration: self.raft.configuration)
+            number: self.view.number + 1, term: self.raft.term, role: self.raft.role, leader: self.raft.leader,
+            configuration: self.raft.configuration, wait: self.witnesses.reported?.wait,
+            access: self.permissions.access)
         self.actions.view = self.view
     }
 
@@ -520,6 +534,7 @@ package struct RaftCore: Sendable {
         self.transferIfDamaged(now: now)
         self.tickWitnesses(now: now)
         self.tickCapacity(now: now)
+        self.updatePermissions()
     }
 
     private mutating func searchLeader(now: MonotonicInstant) {

@@ -327,7 +327,7 @@ package final class RaftDriver: Replicator {
     private func perform(_ actions: RaftCore.Actions) {
         if let view = actions.view {
             let isNewest = self.published.withLock { published in
-                guard view.term >= published.term else { return false }
+                guard view.number >= published.number else { return false }
                 published = view
                 return true
             }

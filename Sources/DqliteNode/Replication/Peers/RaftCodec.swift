@@ -286,6 +286,8 @@ extension RoundMark {
     private static let isVoter: UInt64 = 1024
     private static let isStopping: UInt64 = 2048
     private static let dismisses: UInt64 = 4096
+    private static let hasLostLog: UInt64 = 8192
+    private static let hasPermissions: UInt64 = 16384
     /// The positions of two sizes in the flags. Each has 24 bits: one more than the size in KiB, or zero if unknown.
     private static let shifts: (log: UInt64, files: UInt64) = (16, 40)
     private static let sizeMask: UInt64 = 0xff_ffff
@@ -329,6 +331,8 @@ extension RoundMark {
             report.isVoter = self.flags & Self.isVoter != 0
             report.isStopping = self.flags & Self.isStopping != 0
             report.dismisses = self.flags & Self.dismisses != 0
+            report.hasLostLog = self.flags & Self.hasLostLog != 0
+            report.hasPermissions = self.flags & Self.hasPermissions != 0
             return report
         }
         set {
@@ -340,6 +344,8 @@ extension RoundMark {
             if newValue.isVoter { self.flags |= Self.isVoter }
             if newValue.isStopping { self.flags |= Self.isStopping }
             if newValue.dismisses { self.flags |= Self.dismisses }
+            if newValue.hasLostLog { self.flags |= Self.hasLostLog }
+            if newValue.hasPermissions { self.flags |= Self.hasPermissions }
             self.directories = newValue.sightings.directoryBytes
             guard let pulse = newValue.pulse else { return }
             self.flags |= Self.hasPulse

@@ -26,12 +26,7 @@ extension NodeState {
     /// Returns the response to a request that needs no database.
     func response(to request: Request.Body) -> LocalResponse {
         switch request {
-        case .leader:
-            let leader = self.knownLeader
-            return .now(
-                .server(
-                    leader.map { ServerResponse(serverID: $0.id.rawValue, address: self.address(of: $0)) }
-                        ?? ServerResponse()))
+        case .leader: return .now(.server(self.leaderResponse))
         case .client:
             // The node does not disconnect idle clients. Announce the same timeout as dqlite.
             return .now(.welcome(WelcomeResponse(heartbeatTimeout: 15000)))
@@ -77,6 +72,18 @@ extension NodeState {
             .listCosts, .deleteDatabase, .beginTurn, .replay, .resumeSession:
             return .now(EngineError.unknownRequest.response)
         }
+    }
+
+    private var leaderResponse: ServerResponse {
+        self.knownLeader.map { ServerResponse(serverID: $0.id.rawValue, address: self.address(of: $0)) }
+            ?? ServerResponse()
+    }
+
+    /// The same with the reason why this node waits, for which the dqlite encoding has no field.
+    var leaderWithWait: ServerResponse {
+        var response: ServerResponse = self.leaderResponse
+        if let wait = self.cluster.view.wait { response.waitReason = "it waits \(wait.advice.printable)" }
+        return response
     }
 
     /// The leader, or `nil` if this node does not know it, is not a voter, or is itself a leader that does not serve

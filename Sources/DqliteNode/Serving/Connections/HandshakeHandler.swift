@@ -113,8 +113,8 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
     private func handler(for word: UInt64, _ node: NodeState, _ socket: SocketAddress?) -> (any ChannelHandler)? {
         let address = socket?.ipAddress.map { DqliteAddress.hostname($0, port: socket?.port ?? 0).description }
         let identity = SessionClient(name: self.certificate?.name ?? "", address: address ?? "unknown")
-        let isLimited = node.security?.hasPermissions == true && self.certificate?.isNode != true
-        let client = isLimited ? self.certificate?.name ?? "" : nil
+        let isClient: Bool = node.security != nil && self.certificate?.isNode != true
+        let client = isClient ? self.certificate?.name ?? "" : nil
         if let report = node.onlyReport {
             return word == Preface.protobuf ? StatusOnlyHandler(node: node, client: client, report: report) : nil
         }

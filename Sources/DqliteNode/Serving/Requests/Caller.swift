@@ -11,7 +11,7 @@ package struct Caller: Sendable {
     var encoding = WireEncoding.protobuf
     /// The connection whose sessions get one share of the engine's threads together, or `nil` if each has its own.
     var connection: ObjectIdentifier?
-    /// The name in the client's certificate if the node's permissions apply to it. Otherwise, it may do everything.
+    /// The name in the client's certificate if permissions can apply to it. Otherwise, it may do everything.
     var client: String?
     var identity = SessionClient()
     /// Continues requests that had to wait for the cluster.
@@ -85,6 +85,8 @@ package struct Caller: Sendable {
         case .listCosts(let request): return self.listCosts(request)
         case .endSession(let end): return self.endSession(end.number)
         case .deleteDatabase(let delete): return self.deleteDatabase(delete.name)
+        case .leader where self.encoding == .protobuf && self.maySeeCluster:
+            return .now(.server(self.node.leaderWithWait))
         default: return self.node.response(to: request).map { self.restricted($0) }
         }
     }

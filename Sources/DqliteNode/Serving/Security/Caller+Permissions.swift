@@ -9,10 +9,35 @@ extension Caller {
     func authorize(_ request: Request.Body) throws(EngineError) {
         let (needed, database) = request.need
         guard self.right(for: database) >= needed else { throw self.denial(needed, for: database) }
+        // Each member answers an administrator about itself, and `dqlite resume` must work without a leader.
+        let concernsData: Bool = needed == .administer ? self.node.isLeader : needed >= .read
+        if case .listDatabases = request { try self.checkMayServe() } else if concernsData { try self.checkMayServe() }
+    }
+
+    var maySeeCluster: Bool { self.right(for: nil) >= .observe }
+
+    /// Whether this node has no permissions, and leaves the caller to a voter that has some. Before the node has had a
+    /// leader, it cannot tell, and this is `nil`.
+    private var isDeferred: Bool? {
+        guard self.client != nil, self.node.security?.hasPermissions == false else { return false }
+        return self.node.cluster.view.access.defers
+    }
+
+    /// Throws an error with which clients go to the leader, unless this node may show data to the caller.
+    private func checkMayServe() throws(EngineError) {
+        switch self.isDeferred {
+        case false?: return
+        case nil: if !self.node.isLeader { throw .notLeader }
+        case true?:
+            throw .rejected(
+                FailureCode.notLeader,
+                "not leader: this node has no permissions, so it leaves remote clients to a voter that has some")
+        }
     }
 
     /// Throws unless the caller may run a statement. If the caller may only read, tells the engine to reject writes.
     func authorize(_ kind: RequestKind, in database: String, context: inout RequestContext) throws(EngineError) {
+        if kind != .finalize { try self.checkMayServe() }
         let right = self.right(for: database)
         guard right < .write, kind != .finalize else { return }
         if context.resolvesAfter != nil {
@@ -33,6 +58,7 @@ extension Caller {
             list.names.removeAll { self.right(forFile: $0) < .read }
             return .listDatabases(list)
         case .status(var status):
+            if self.isDeferred == true { status.report.databases = [] }
             status.report.databases.removeAll { self.right(forFile: $0.name) < .read }
             if self.right(for: nil) < .administer { status.report.hideFreeText() }
             return .status(status)
@@ -42,7 +68,8 @@ extension Caller {
 
     /// - Parameter database: A name as the client has written it, which can be a URI.
     private func right(for database: String?) -> Right {
-        self.client == nil ? .administer : self.right(forFile: database.flatMap(Engine.fileName(of:)))
+        guard self.client != nil, self.node.security?.hasPermissions == true else { return .administer }
+        return self.right(forFile: database.flatMap(Engine.fileName(of:)))
     }
 
     private func right(forFile name: String?) -> Right {

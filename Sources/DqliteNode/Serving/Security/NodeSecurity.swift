@@ -63,7 +63,23 @@ final class NodeSecurity: Sendable, CustomReflectable {
     var hasPermissions: Bool { self.permissionsFile != nil }
 
     func right(of client: String, for database: String?) -> Right {
-        self.permissions.withLock { $0.right(of: client, for: database) }
+        self.hasPermissions ? self.permissions.withLock { $0.right(of: client, for: database) } : .administer
+    }
+
+    /// Returns the settings that decide who may connect and do what, which all members should share (rule 49).
+    static func accessSettings(of security: NodeSecurity?) -> [LeaderSetting] {
+        func digest(of elements: [[UInt8]]?) -> String {
+            guard let elements else { return "" }
+            let hashes: [[UInt8]] = Set(elements).map(SHA256.hash).sorted { $0.lexicographicallyPrecedes($1) }
+            return String(SHA256.checksum(hashes.flatMap(\.self)), radix: 16)
+        }
+        let grants: [[UInt8]]? =
+            security?.hasPermissions == true ? security?.permissions.withLock { $0.encodedGrants } : nil
+        return [
+            LeaderSetting(name: "permissions", text: digest(of: grants)),
+            LeaderSetting(name: "tls-ca", text: digest(of: security?.credentials.current?.authorityBytes)),
+            LeaderSetting(name: "tls-mode", text: security.map { "\($0.mode)" } ?? ""),
+        ]
     }
 
     /// Reads the files for the first time. Blocks on disk I/O.

@@ -135,6 +135,13 @@ struct Permissions: Equatable, Sendable {
         }
     }
 
+    /// Each grant with its client, as bytes that are equal only if both are.
+    var encodedGrants: [[UInt8]] {
+        self.grants.flatMap { client, grants in
+            grants.map { Array("\($0.right) \($0.isPrefix) \(client.count) ".utf8) + client + $0.database }
+        }
+    }
+
     /// Returns the names in the list that match none of these databases.
     func names(matchingNoneOf databases: [String]) -> [String] {
         let exact = Set(databases.map { Array($0.utf8) })

@@ -71,6 +71,11 @@ public struct NodeReport: Hashable, Sendable {
     public var missingMembers: UInt64
     /// The addresses in the node's list of members at which it has just reached nodes of other clusters.
     public var foreignNodes: [String]
+    /// Whether the node has no vote, because its directory has got a new ID, as at each start with `--restored`.
+    public var renewed: Bool
+    /// The settings that decide who may connect and do what, in a fixed order. A digest stands for the content of a
+    /// file.
+    public var accessSettings: [LeaderSetting]
 
     @inlinable
     public init(
@@ -106,7 +111,9 @@ public struct NodeReport: Hashable, Sendable {
         waiting: Bool = false,
         leaderSettings: [LeaderSetting] = [],
         missingMembers: UInt64 = 0,
-        foreignNodes: [String] = []
+        foreignNodes: [String] = [],
+        renewed: Bool = false,
+        accessSettings: [LeaderSetting] = []
     ) {
         self.serverID = serverID
         self.address = address
@@ -141,6 +148,8 @@ public struct NodeReport: Hashable, Sendable {
         self.leaderSettings = leaderSettings
         self.missingMembers = missingMembers
         self.foreignNodes = foreignNodes
+        self.renewed = renewed
+        self.accessSettings = accessSettings
     }
 }
 
@@ -187,6 +196,8 @@ extension NodeReport: ProtobufMessage {
         for element in self.leaderSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.missingMembers != 0 { size &+= 2 &+ varintSize(self.missingMembers) }
         for element in self.foreignNodes { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
+        if self.renewed { size &+= 3 }
+        for element in self.accessSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         return size
     }
 
@@ -227,6 +238,8 @@ extension NodeReport: ProtobufMessage {
         for element in self.leaderSettings { writer.message(element, key: ProtobufKey.leaderSettings) }
         if self.missingMembers != 0 { writer.varint(self.missingMembers, key: ProtobufKey.missingMembers) }
         for element in self.foreignNodes { writer.string(element, key: ProtobufKey.foreignNodes) }
+        if self.renewed { writer.varint(1, key: ProtobufKey.renewed) }
+        for element in self.accessSettings { writer.message(element, key: ProtobufKey.accessSettings) }
     }
 
     @inlinable
@@ -280,6 +293,10 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.foreignNodes:
                 reader.reserveCapacity(of: &self.foreignNodes, key: key)
                 self.foreignNodes.append(try reader.string())
+            case ProtobufKey.renewed: self.renewed = try reader.varint() != 0
+            case ProtobufKey.accessSettings:
+                reader.reserveCapacity(of: &self.accessSettings, key: key)
+                self.accessSettings.append(try reader.nestedMessage())
             default: try reader.skip(key)
             }
         }
@@ -322,5 +339,7 @@ extension NodeReport {
         @inlinable public static var leaderSettings: UInt32 { 322 }
         @inlinable public static var missingMembers: UInt32 { 328 }
         @inlinable public static var foreignNodes: UInt32 { 338 }
+        @inlinable public static var renewed: UInt32 { 344 }
+        @inlinable public static var accessSettings: UInt32 { 354 }
     }
 }

@@ -8,11 +8,14 @@ public struct ServerResponse: Hashable, Sendable {
     public var serverID: UInt64
     /// Address at which the leader listens.
     public var address: String
+    /// A human-readable reason why the node helps to elect no leader until an operator acts, or empty.
+    public var waitReason: String
 
     @inlinable
-    public init(serverID: UInt64 = 0, address: String = "") {
+    public init(serverID: UInt64 = 0, address: String = "", waitReason: String = "") {
         self.serverID = serverID
         self.address = address
+        self.waitReason = waitReason
     }
 }
 
@@ -30,6 +33,9 @@ extension ServerResponse: DqliteMessage {
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
         var size = 8
+        if !self.waitReason.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "ServerResponse.waitReason")
+        }
         size &+= try dqliteTextSize(self.address, field: "ServerResponse.address")
         return size
     }
@@ -44,6 +50,14 @@ extension ServerResponse: DqliteMessage {
     public init(dqlite reader: inout WordReader, revision: UInt8) throws(WireError) {
         self.serverID = try reader.word()
         self.address = try reader.text()
+        self.waitReason = ""
+    }
+
+    @inlinable
+    public func reduced(to revision: UInt8) -> Self {
+        var message = self
+        message.waitReason = ""
+        return message
     }
 }
 
@@ -55,6 +69,7 @@ extension ServerResponse: ProtobufMessage {
         var size = 0
         if self.serverID != 0 { size &+= 1 &+ varintSize(self.serverID) }
         if !self.address.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.address.utf8.count) }
+        if !self.waitReason.isEmpty { size &+= 1 &+ lengthDelimitedSize(self.waitReason.utf8.count) }
         return size
     }
 
@@ -62,6 +77,7 @@ extension ServerResponse: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.serverID != 0 { writer.varint(self.serverID, key: ProtobufKey.serverID) }
         if !self.address.isEmpty { writer.string(self.address, key: ProtobufKey.address) }
+        if !self.waitReason.isEmpty { writer.string(self.waitReason, key: ProtobufKey.waitReason) }
     }
 
     @inlinable
@@ -71,6 +87,7 @@ extension ServerResponse: ProtobufMessage {
             switch key {
             case ProtobufKey.serverID: self.serverID = try reader.varint()
             case ProtobufKey.address: self.address = try reader.string()
+            case ProtobufKey.waitReason: self.waitReason = try reader.string()
             default: try reader.skip(key)
             }
         }
@@ -82,5 +99,6 @@ extension ServerResponse {
     public enum ProtobufKey {
         @inlinable public static var serverID: UInt32 { 8 }
         @inlinable public static var address: UInt32 { 18 }
+        @inlinable public static var waitReason: UInt32 { 26 }
     }
 }

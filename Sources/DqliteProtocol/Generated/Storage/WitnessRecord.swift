@@ -25,7 +25,8 @@ public import DqliteWire
     public var commitIndex: UInt64
     /// The latest known states of up to 64 directories, as in RoundMark.
     public var directories: [UInt8]
-    /// Their pulses, as in RoundMark.
+    /// Their pulses, as in RoundMark. If the node has stopped cleanly while no majority stayed, one more word follows:
+    /// the pulse with which it compares another voter's instead of its own, until it has caught up.
     public var pulses: [UInt8]
     /// Two little-endian words for each of the last 32 terms with committed entries, beginning with the oldest: an
     /// index and the term. All entries from that index to the next one have the term. The list has no gaps, but its

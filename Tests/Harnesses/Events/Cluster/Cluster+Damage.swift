@@ -115,6 +115,36 @@ extension Cluster {
         }
     }
 
+    /// Does what a node does each time that it finds its log damaged: it answers the other voters until they have a
+    /// leader, and then gives up its data. Outside a drill, an operator ends a long wait in the same way.
+    func awaitLeader(onDamaged host: Host) {
+        let since: VirtualTime = host.waitsForLeaderSince ?? self.now
+        host.waitsForLeaderSince = since
+        let hasLeader: Bool = self.hosts.contains { $0.node?.driver.holdsLease == true }
+        if hasLeader || (self.outage == nil && self.now - since > self.timeout * 8) {
+            self.checks.count("damaged logs replaced")
+            return self.replaceDisks(of: host)
+        }
+        guard self.defect != .silentWhenDamaged, var answer = (try? LogRemains(fileSystem: host.logDisk))?.answer else {
+            return
+        }
+        if self.defect == .answersWithEmptyLog { (answer.lastLogTerm, answer.lastLogIndex) = (.zero, .zero) }
+        self.checks.count("answers from damaged logs")
+        for other in self.hosts where other !== host {
+            self.send(.raft(.requestVote(answer)), from: host.id, to: other.id)
+        }
+    }
+
+    /// Cuts the end off the segment with the newest records, or off an older one.
+    func cutLog(of host: Host) {
+        let segments: [String: [UInt8]] = host.logDisk.files.filter { $0.key.hasPrefix("segment-0") }
+        let names: [String] = segments.keys.sorted()
+        let name: String = self.random.once(in: 2) ? names[names.count - 1] : self.random.pick(names)
+        self.count(.shortened, to: name, kind: "log files", on: host)
+        host.isDamaged = true
+        host.logDisk.overwrite(name, with: self.spoiled(segments[name] ?? [], .shortened))
+    }
+
     func count(_ damage: FileDamage, to file: String, kind: String, on host: Host) {
         self.trace(host.id, "suffers damage to \(file): \(damage)")
         self.checks.count("damaged \(kind): \(damage)")

@@ -31,11 +31,7 @@ extension Cluster {
         self.run(until: self.now + .seconds(6))
         let (start, before) = (self.now, self.checks.counts["transactions", default: 0])
         while !self.checks.hasViolation, self.checks.counts["transactions", default: 0] < before + 5 {
-            for host in voters where mayWait && host.lastingFault == nil {
-                guard let node = host.node, !node.raft.awaitedVoters.isEmpty else { continue }
-                self.trace(host.id, "is resumed")
-                host.run(node) { node.driver.append(.resume { _ in }) }
-            }
+            for host in voters where mayWait && host.lastingFault == nil { self.resumeIfWaiting(host) }
             if !self.serveClients(since: start, limit: self.plan.convergence * 2) {
                 let faults = victims.map { "node \($0.id) is \($0.lastingFault.map { "\($0)" } ?? "")" }
                 self.checks.report("a healthy majority commits no writes while \(faults.joined(separator: " and "))")
@@ -46,6 +42,12 @@ extension Cluster {
             let wasDown = host.lastingFault.take() == .down
             if wasDown, host.hasPower { self.start(host) }
         }
+    }
+
+    func resumeIfWaiting(_ host: Host) {
+        guard let node = host.node, !node.raft.awaitedVoters.isEmpty else { return }
+        self.trace(host.id, "is resumed")
+        host.run(node) { node.driver.append(.resume { _ in }) }
     }
 
     private func begin(_ fault: LastingFault, on host: Host) {

@@ -34,6 +34,10 @@ final class Cluster: @unchecked Sendable {
     /// Whether the simulation injects faults.
     private(set) var injectsFaults = true
     var areClientsActive = true
+    /// The drill that is running, or `nil` if there is none.
+    var outage: Outage?
+    /// The situations in which a node has waited for an operator, although no disk was restored.
+    var waits: Set<Outage?> = []
     /// Whether clients send all requests to the leader, instead of searching for it.
     private(set) var directsClients = false
     /// Receives a description of each event.
@@ -266,6 +270,7 @@ final class Cluster: @unchecked Sendable {
             let node = try Node(host, in: self)
             for disk in host.disks { disk.faults.stepsToCrash = nil }
             host.node = node
+            host.waitsForLeaderSince = nil
             self.trace(host.id, "starts: \(node.summary)")
             node.pump()
         } catch {
@@ -275,8 +280,7 @@ final class Cluster: @unchecked Sendable {
                 self.checks.count("crashes during startup")
                 self.restart(host, power: true)
             } else if host.isDamaged, case LogError.damaged = error {
-                self.checks.count("damaged logs replaced")
-                self.replaceDisks(of: host)
+                self.awaitLeader(onDamaged: host)
                 self.restart(host, power: false)
             } else if case LogError.noSpace = error {
                 self.restart(host, power: false)

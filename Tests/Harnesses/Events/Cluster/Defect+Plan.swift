@@ -22,6 +22,7 @@ extension Defect {
         case .releasesTooMuch: Self.slowCheckpoints
         case .keepsIdentity: Self.lostDisks
         case .needsNoWitness, .supportsAnyLog, .stopsWithoutPulses: Self.drills
+        case .ignoresShutdown, .keepsShutdownPulse, .silentWhenDamaged, .answersWithEmptyLog: Self.drills
         case .pulsesWithoutRound: Self.pausedLeaders
         case .skipsVerification: Self.damagedDatabases
         case .hasNoSecret: Self.attacks

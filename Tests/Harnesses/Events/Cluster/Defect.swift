@@ -10,7 +10,9 @@ package enum Defect: String, CaseIterable, Sendable {
     /// A follower whose connection to the leader is refused votes before its promise has ended (rule 64).
     case suspicionEndsPromise
     /// Restored directories: rule 47.
-    case needsNoWitness, supportsAnyLog, stopsWithoutPulses, pulsesWithoutRound
+    case needsNoWitness, supportsAnyLog, stopsWithoutPulses, pulsesWithoutRound, ignoresShutdown, keepsShutdownPulse
+    /// A voter whose log is damaged sends no answer, or one that hides its entries (rule 47).
+    case silentWhenDamaged, answersWithEmptyLog
     /// A node that has lost its disks votes as if it still had them (rule 26).
     case keepsIdentity
     /// A node that restarts with a shorter election timeout forgets its earlier promises to leaders (rule 28).
@@ -102,6 +104,8 @@ package enum Defect: String, CaseIterable, Sendable {
             case .supportsAnyLog: .supportsAnyLog
             case .stopsWithoutPulses: .stopsWithoutPulses
             case .pulsesWithoutRound: .pulsesWithoutRound
+            case .ignoresShutdown: .ignoresShutdown
+            case .keepsShutdownPulse: .keepsShutdownPulse
             default: []
             }
         }

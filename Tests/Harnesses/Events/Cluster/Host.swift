@@ -26,6 +26,8 @@ final class Host {
     private(set) var promisedLog = PromisedLog()
     /// Whether files on the disks were damaged, so that the node may raise an alarm.
     var isDamaged = false
+    /// When the node first found its log damaged, while it waits for a leader.
+    var waitsForLeaderSince: VirtualTime?
     var hasDamagedModel = false
     var unreadableDatabases: Set<String> = []
     /// Whether the disks have ever lost entries or votes under their current identity.
@@ -81,6 +83,7 @@ final class Host {
         self.directory.removeFiles()
         self.snapshotThrough = .zero
         self.promise = .zero
+        self.waitsForLeaderSince = nil
         self.promisedLog = PromisedLog()
         (self.isDamaged, self.hasDamagedModel, self.unreadableDatabases) = (false, false, [])
     }

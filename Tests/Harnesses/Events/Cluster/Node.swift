@@ -200,6 +200,7 @@ final class Node: @unchecked Sendable {
 
     private func noticed(_ notice: RaftCore.Notice) {
         self.cluster.checks.count("notices \("\(notice)".prefix { $0 != "(" })")
+        if case .waiting = notice { self.cluster.countWait() }
         guard case .restored(self.id, _) = notice, !self.host.hasLostData, !self.host.mayHaveLostPulse else { return }
         self.cluster.checks.report("node \(self.id) raises a false alarm: it has lost data")
     }

@@ -123,7 +123,7 @@ package struct Plan: Sendable {
     package var partPages: Int?
     /// Whether a minority of the voters has a fault that does not end, after all other faults have stopped.
     package var hasLastingFault = false
-    /// Whether the run ends with a restore without a flag, or a power loss after which only a majority returns.
+    /// Whether the run ends with a restore without a flag, or with an outage of all voters.
     package var hasDrill = false
     /// Whether that drill always restores a voter beside a leader that was paused.
     package var drillPausesLeader = false

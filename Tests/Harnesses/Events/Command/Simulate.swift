@@ -32,6 +32,7 @@ struct Simulate: ParsableCommand {
     @Option(help: "Disable kinds of faults, separated by commas: \(Self.faultNames).") var without: String?
     @Option(help: "The number of clients.") var clients: Int?
     @Option(help: "The number of simulated seconds with faults.") var duration: Int?
+    @Flag(help: "Continue after a violation, and count it.") var keepGoing = false
     @Flag(help: "Print every event.") var trace = false
     @Flag(help: "Print the result of every seed.") var verbose = false
 
@@ -91,6 +92,7 @@ struct Simulate: ParsableCommand {
     /// The totals of all runs with the real engine, or of all runs with its model.
     private struct Totals {
         var seeds = 0
+        var failures = 0
         var time = 0
         var duration = Duration.zero
         var slowestRecovery = VirtualTime.milliseconds(0)
@@ -119,11 +121,16 @@ struct Simulate: ParsableCommand {
             let hours = Double(totals.time) / 3_600_000_000
             print("Runs with \(Self.name(usesEngine: usesEngine)):")
             for (event, count) in totals.counts.sorted(by: { $0.key < $1.key }) { print("  \(count) \(event)") }
+            guard totals.failures == 0 else {
+                print("FAILED: \(totals.failures) of \(totals.seeds) seeds")
+                continue
+            }
             print(
                 "No violations in \(totals.seeds) seeds up to \(seed - 1): \((hours * 100).rounded() / 100) simulated "
                     + "hours in \(totals.duration / .seconds(1)) s. All clusters recovered within "
                     + "\(totals.slowestRecovery) simulated seconds.")
         }
+        guard models.failures + engine.failures == 0 else { throw ExitCode.failure }
     }
 
     private func run(_ seed: UInt64, usesEngine: Bool, _ totals: inout Totals) throws {
@@ -137,9 +144,9 @@ struct Simulate: ParsableCommand {
         guard let result else { return }
         if result.violation != nil {
             self.report(result, usesEngine: usesEngine)
-            throw ExitCode.failure
-        }
-        if self.verbose {
+            guard self.keepGoing else { throw ExitCode.failure }
+            totals.failures += 1
+        } else if self.verbose {
             print(
                 "Seed \(seed) with \(Self.name(usesEngine: usesEngine)): no violation in \(result.time) simulated "
                     + "seconds, recovered in \(result.convergence) s, digest \(String(result.digest, radix: 16))")
@@ -159,7 +166,7 @@ struct Simulate: ParsableCommand {
                 + "seconds: \(result.violation ?? "")")
         for node in result.nodes { print("  \(node)") }
         // The command that this method prints contains `--trace`, so a traced run has usually been reduced already.
-        if self.trace { return }
+        if self.trace || self.keepGoing { return }
         print("Searching for a smaller run that still fails, for at most \(Self.searchLimit / .seconds(1)) s")
         let shrunk = ShrunkFailure(
             result, reduction: self.reduction, defect: self.defect, usesEngine: usesEngine, limit: Self.searchLimit)

@@ -26,6 +26,8 @@ actor SimulatedCluster {
         /// The number of calls of its disk that have failed, and the time of the last one in the current process.
         var failedCalls: (count: Int, last: Duration?) = (0, nil)
         var isStopping = false
+        /// Whether its settings say that its directory was restored.
+        var isRestored = false
         /// Whether its files may be damaged.
         var mayRaiseAlarm = false
         /// Whether its damage may need more than the repair of single databases.
@@ -173,6 +175,7 @@ actor SimulatedCluster {
             ]
             + (SimulationPlan.founders.contains(number)
                 ? ["MEMBERS=\(members)"] : ["JOIN=\(Self.founders)", "ROLE=\(role)"])
+            + (machine.isRestored ? ["RESTORED=yes"] : [])
         let lines = own.map { "DQLITE_" + $0 } + self.plan.settings
         try Data(lines.joined(separator: "\n").utf8).write(to: URL(filePath: file))
         machine.starts += 1

@@ -176,7 +176,7 @@ extension SimulatedRun {
         await self.requireMark(mark)
     }
 
-    private func writeMark(through numbers: [Int]) async -> String {
+    func writeMark(through numbers: [Int]) async -> String {
         let mark = "<mark \(self.run.nextNumber())>"
         let seeds = DqliteClientConfiguration(seeds: numbers.map(SimulatedCluster.address), database: Self.marks)
         await self.require("the majority takes no write") {
@@ -187,7 +187,7 @@ extension SimulatedRun {
         return mark
     }
 
-    private func requireMark(_ mark: String) async {
+    func requireMark(_ mark: String) async {
         let seeds = self.cluster.configuration(Self.marks)
         await self.require("the marks cannot be read") {
             let count = try await DqliteClient.withClient(configuration: seeds, logger: self.cluster.logger) {
@@ -200,7 +200,7 @@ extension SimulatedRun {
 
 extension SimulatedCluster {
     /// Kills nodes, and keeps them from starting.
-    fileprivate func hold(_ numbers: [Int]) {
+    func hold(_ numbers: [Int]) {
         self.trace("the nodes \(numbers) are killed")
         for number in numbers {
             self.machines[number]!.holds += 1
@@ -208,7 +208,7 @@ extension SimulatedCluster {
         }
     }
 
-    fileprivate func hold(_ number: Int, cleanly: Bool) async {
+    func hold(_ number: Int, cleanly: Bool) async {
         self.trace("node \(number) \(cleanly ? "stops" : "is killed")")
         self.machines[number]!.holds += 1
         if cleanly { await self.stop(number) } else { self.kill(number) }
@@ -229,7 +229,7 @@ extension SimulatedCluster {
         try FileManager.default.removeItem(atPath: path)
     }
 
-    fileprivate func letStart(_ numbers: [Int]) { for number in numbers { self.machines[number]!.holds -= 1 } }
+    func letStart(_ numbers: [Int]) { for number in numbers { self.machines[number]!.holds -= 1 } }
 
     fileprivate func move(_ number: Int, to port: Int, leaving path: String, isKilled: Bool) async throws {
         self.trace("node \(number) moves to port \(port)")

@@ -149,6 +149,7 @@ struct SimulatedRun: Sendable {
         if plan.ordeals.contains(.move) { try await self.surviveMoves(&random) }
         if plan.ordeals.contains(.foreignNode) { try await self.surviveForeignNode(&random) }
         for _ in 0..<3 where plan.ordeals.contains(.restoredVoter) { try await self.surviveRestoredVoter(&random) }
+        if plan.ordeals.contains(.outages) { try await self.surviveOutages(&random) }
     }
 
     /// Repeats a closure until it succeeds, and reports a violation if that takes too long.

@@ -13,6 +13,7 @@ extension SimulationPlan {
         Self.defects("removesAnyVote") { $0.ordeals == [.damagedMajority] },
         Self.defects("ignoresMoves", "keepsIDAfterRemoval") { $0.ordeals == [.move] },
         Self.defects("needsNoWitness", "supportsAnyLog", "stopsWithoutPulses") { $0.ordeals == [.restoredVoter] },
+        Self.defects("ignoresShutdown") { $0.ordeals == [.outages] },
         Self.defects("formsDuringRepair") { $0.ordeals == [.lossOfOthers] },
         Self.defects("leadsWithoutApplying") { $0.ordeals == [.lastingFault] && $0.hasLargeSegments },
         Self.defects("reservesNoSpace", "reservesOnlyWhenApplied") { $0.ordeals == [.fullDisks] },

@@ -8,9 +8,9 @@ import TortureChecks
 ///
 /// | Of 24 consecutive seeds | Plan |
 /// | ---: | --- |
-/// | 6 | 20 seconds of short faults |
+/// | 5 | 20 seconds of short faults |
 /// | 4 | 30 seconds, also with faults that cost a replica, each when the cluster is whole. Two end with an ordeal. |
-/// | 13 | 8 seconds, and then one ordeal |
+/// | 14 | 8 seconds, and then one ordeal |
 /// | 1 | Up to 90 seconds of long faults, with all workloads and several ordeals |
 struct SimulationPlan: Sendable {
     enum Load: String, CaseIterable { case list, bank, set, reads, sql, tenants, sessions, marks, ledger, programs }
@@ -19,14 +19,14 @@ struct SimulationPlan: Sendable {
     /// mistakes. The extensions of ``SimulatedRun`` describe each.
     enum Ordeal: CaseIterable {
         case lastingFault, badDaysOfBackup, fullDisks, lostDatabase, lossOfOthers, damagedMajority, otherMembers
-        case clone, emptyLocation, move, foreignNode, restoredVoter
+        case clone, emptyLocation, move, foreignNode, restoredVoter, outages
     }
 
     /// The ordeals of the dense seeds, by their position among 24.
     private static let ordeals: [Int: Ordeal] = [
         2: .lastingFault, 6: .badDaysOfBackup, 9: .damagedMajority, 10: .fullDisks, 14: .lostDatabase,
         18: .lossOfOthers, 21: .otherMembers, 22: .fullDisks, 4: .clone, 16: .move, 8: .emptyLocation,
-        20: .emptyLocation, 11: .foreignNode, 23: .move, 17: .restoredVoter,
+        20: .emptyLocation, 11: .foreignNode, 23: .move, 17: .restoredVoter, 13: .outages,
     ]
 
     /// The machines of the first voters.

@@ -9,7 +9,8 @@ enum Situation: String, CaseIterable, Sendable {
     case smallDisks, lossOfLargeDisk, snapshotWithLostDatabase
     case ambiguousTime, lastWholeState, fullStorage, orderlyStop, refusedClone, emptyLocation, severalHistories
     case lostUnsyncedName, failedRead, failedWrite, failedSync, faultAfterMessage, examinedProcess
-    case retiredDirectory, abandonedDirectory, foreignNode, restoredVoter
+    case retiredDirectory, abandonedDirectory, foreignNode, restoredVoter, shutdownOfAll, damagedLogInOutage
+    case forgottenSetting
 
     // Nodes log these.
     case tornLog, joined, left, replacedVoter, raisedVersion, installedSnapshot, failedSnapshot, slowedWrites
