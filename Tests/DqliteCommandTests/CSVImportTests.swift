@@ -47,7 +47,7 @@ struct CSVImportTests {
                 decoded
                     == Node.Ended(
                         output: "a_1\ta_2\tcolumn3\tb\nZoë\t€\t“x”\t1,5\n",
-                        errors: "1 row imported (header in line 1, separator ';')\n"))
+                        errors: "1 row imported (header in line 1, separator ';')\ncreated the table w\n"))
 
             let advice = try await node.run([Node.program, "import", "--members", node.address, "shop", western])
             #expect(advice.status == 1 && advice.errors.contains("shop '.import \(western) TABLE'"))

@@ -61,7 +61,7 @@ import Testing
 
                 try await cluster.start(1) { $0.continuousBackup.retention = .seconds(1) }
                 await cluster.stop(2)
-                try await cluster.start(2) { $0.continuousBackup.retention = .seconds(1) }
+                try await cluster.start(2) { if hasWitness { $0.continuousBackup.retention = .seconds(1) } }
                 try await BackupSite.wait { try await advance() > oldest }
                 try await BackupSite.wait { try await cluster.backup().oldestMilliseconds > report.oldestMilliseconds }
             }

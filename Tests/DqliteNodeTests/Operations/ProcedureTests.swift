@@ -253,7 +253,8 @@ struct ProcedureTests {
             try await cluster.fill()
             let resume = "dqlite resume --members 10.0.0.1:9001"
             #expect(try await cluster.run(resume) == "The cluster has a leader, and waits for no node.\n")
-            for machine in 1...3 { cluster.stop(machine) }
+            cluster.stop(1)
+            cluster.stop(2, 3, with: SIGKILL)
             try cluster.start(1, 2)
             try await cluster.wait { try await cluster.status().summary.contains("dqlite resume") }
             #expect(try await cluster.run(resume).hasSuffix(" at \(cluster.address(3)).\n"))

@@ -56,10 +56,11 @@ class Host:
         words |= {"s3://my-bucket": str(self.site.bucket), "[::]": self.address, "127.0.0.1": self.address}
         words |= self.site.aliases
         pattern = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
-        return re.sub(pattern, lambda match: words[match[0]], text)
+        return re.sub(pattern, lambda match: words[match[0]], re.sub(r"(?m)^DQLITE_S3_.*\n", "", text))
 
     def environment(self) -> Variables:
-        variables = {name: self.local(value) for name, value in self.variables.items()}
+        # A node refuses the settings for S3 beside the directory that stands for the bucket.
+        variables = {name: self.local(value) for name, value in self.variables.items() if "DQLITE_S3_" not in name}
         return self.site.variables | {"HOSTNAME": self.name} | variables
 
     def start(self, command: Sequence[str]) -> None:

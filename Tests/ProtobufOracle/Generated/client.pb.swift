@@ -934,6 +934,8 @@ public nonisolated struct Dqlite_ServerResponse: Sendable {
 
   public var address: String = String()
 
+  public var waitReason: String = String()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1359,6 +1361,16 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
   public var foreignNodes: [String] {
     get {_storage._foreignNodes}
     set {_uniqueStorage()._foreignNodes = newValue}
+  }
+
+  public var renewed: Bool {
+    get {_storage._renewed}
+    set {_uniqueStorage()._renewed = newValue}
+  }
+
+  public var accessSettings: [Dqlite_LeaderSetting] {
+    get {_storage._accessSettings}
+    set {_uniqueStorage()._accessSettings = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -3404,7 +3416,7 @@ nonisolated extension Dqlite_ResumeSessionRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Dqlite_ServerResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ServerResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}wait_reason\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3414,6 +3426,7 @@ nonisolated extension Dqlite_ServerResponse: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.serverID) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.waitReason) }()
       default: break
       }
     }
@@ -3426,12 +3439,16 @@ nonisolated extension Dqlite_ServerResponse: SwiftProtobuf.Message, SwiftProtobu
     if !self.address.isEmpty {
       try visitor.visitSingularStringField(value: self.address, fieldNumber: 2)
     }
+    if !self.waitReason.isEmpty {
+      try visitor.visitSingularStringField(value: self.waitReason, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ServerResponse, rhs: Dqlite_ServerResponse) -> Bool {
     if lhs.serverID != rhs.serverID {return false}
     if lhs.address != rhs.address {return false}
+    if lhs.waitReason != rhs.waitReason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3985,7 +4002,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0\u{1}renewed\0\u{3}access_settings\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -4021,6 +4038,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _leaderSettings: [Dqlite_LeaderSetting] = []
     var _missingMembers: UInt64 = 0
     var _foreignNodes: [String] = []
+    var _renewed: Bool = false
+    var _accessSettings: [Dqlite_LeaderSetting] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4064,6 +4083,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _leaderSettings = source._leaderSettings
       _missingMembers = source._missingMembers
       _foreignNodes = source._foreignNodes
+      _renewed = source._renewed
+      _accessSettings = source._accessSettings
     }
   }
 
@@ -4115,6 +4136,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 40: try { try decoder.decodeRepeatedMessageField(value: &_storage._leaderSettings) }()
         case 41: try { try decoder.decodeSingularUInt64Field(value: &_storage._missingMembers) }()
         case 42: try { try decoder.decodeRepeatedStringField(value: &_storage._foreignNodes) }()
+        case 43: try { try decoder.decodeSingularBoolField(value: &_storage._renewed) }()
+        case 44: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessSettings) }()
         default: break
         }
       }
@@ -4226,6 +4249,12 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._foreignNodes.isEmpty {
         try visitor.visitRepeatedStringField(value: _storage._foreignNodes, fieldNumber: 42)
       }
+      if _storage._renewed != false {
+        try visitor.visitSingularBoolField(value: _storage._renewed, fieldNumber: 43)
+      }
+      if !_storage._accessSettings.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._accessSettings, fieldNumber: 44)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -4268,6 +4297,8 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._leaderSettings != rhs_storage._leaderSettings {return false}
         if _storage._missingMembers != rhs_storage._missingMembers {return false}
         if _storage._foreignNodes != rhs_storage._foreignNodes {return false}
+        if _storage._renewed != rhs_storage._renewed {return false}
+        if _storage._accessSettings != rhs_storage._accessSettings {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -1,6 +1,7 @@
 import DqliteLog
 import DqliteProtocol
 import DqliteRaft
+import DqliteTransport
 import Logging
 import NIOCore
 import NIOPosix
@@ -10,6 +11,7 @@ import NIOPosix
 struct DamagedVoter: Sendable {
     private let greeter: Greeter
     private let answer: DqliteRaft.RequestVote
+    private let logger: Logger
 
     /// Returns `nil` if the files beside the log cannot be read either. Blocks on disk I/O.
     ///
@@ -24,12 +26,21 @@ struct DamagedVoter: Sendable {
         node.moves = Moves(bytes: (try? directory.moveRecord())?.moves ?? [])
         self.greeter = Greeter(node, cluster: cluster, logger: logger)
         self.answer = answer
+        self.logger = logger
     }
 
     /// Sends the answer to the nodes of its cluster at these addresses. It does not matter if some of them miss it.
     func answer(at addresses: [String], with peers: PeerClient) async {
         await withDiscardingTaskGroup { group in
-            for address in addresses { group.addTask { try? await self.answer(at: address, with: peers) } }
+            for address in addresses {
+                group.addTask {
+                    do { try await self.answer(at: address, with: peers) } catch {
+                        self.logger.debug(
+                            "Cannot tell a member what is left of the log",
+                            metadata: ["server.address": "\(address)", "error": "\(error.connectionProblem)"])
+                    }
+                }
+            }
         }
     }
 

@@ -1,6 +1,6 @@
 import DqliteRaft
 
-/// What a node without permissions does, so that it grants no more than the others (rule 49).
+/// The conduct of a node without permissions, so that it grants no more than the others (rule 49).
 struct Access: Hashable, Sendable {
     /// Whether the node leaves remote clients to a voter with permissions, or `nil` if it has had no leader yet.
     var defers: Bool?
