@@ -1,6 +1,6 @@
 import DqliteRaft
 
-/// The conduct of a node without permissions, so that it grants no more than the others (rule 49).
+/// Tells a node without permissions when to refuse remote clients, and when to transfer its leadership (rule 49).
 struct Access: Hashable, Sendable {
     /// Whether the node leaves remote clients to a voter with permissions, or `nil` if it has had no leader yet.
     var defers: Bool?
@@ -14,9 +14,9 @@ extension RaftCore {
         var access = Access()
         /// The members whose last response has said that they have permissions, and could lead.
         var members: Set<NodeID> = []
-        /// The members that have said the opposite to this leader while it defers.
+        /// The members that have reported no permissions while this leader refuses remote clients.
         var others: Set<NodeID> = []
-        /// The last tick at which this node has followed, or has had a successor.
+        /// The last tick at which this node was not the leader, or had a successor.
         var lastHope = 0
         /// Whether this node is about to stop, so that no leader may hand over to it.
         var isStopping = false
@@ -57,7 +57,7 @@ extension RaftCore {
         self.raft.reportsPermissions = isLeader && (successor != nil || self.permissions.access.defers == true)
     }
 
-    /// Whether each voter has had the time to say that it has permissions. A distant one is slower than a commit.
+    /// Whether each voter has had the time to report its permissions. A distant one can answer after the first commit.
     private var knowsOfNoSuccessor: Bool {
         guard self.permissions.access.defers == true else { return self.raft.uncommittedFirstIndex == nil }
         let others: Set<NodeID> = self.permissions.others.subtracting(self.permissions.members)
