@@ -110,10 +110,31 @@ extension FeatureBenchmark {
             "Read by key with CURRENT_TIMESTAMP",
             "SELECT name FROM account WHERE id = ? AND created < CURRENT_TIMESTAMP"
         ) { "SELECT name FROM account WHERE id = \($0[0]) AND created < CURRENT_TIMESTAMP" }
+        try await compare("Read by key with LIKE", "SELECT name FROM account WHERE id = ? AND name LIKE 'cust%'") {
+            "SELECT name FROM account WHERE id = \($0[0]) AND name LIKE 'cust%'"
+        }
         try await compare(
             "Read by a list of 10 keys", "SELECT name FROM account WHERE id IN (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
             keys: { first in (0..<10).map { first + $0 * 7 } },
             query: { "SELECT name FROM account WHERE id IN \(list: $0)" })
+    }
+
+    /// Compares two selects by key in a `read` closure with the same selects without it.
+    func closure() async throws {
+        let count = Self.size(2000)
+        try await self.fill(("line", count * 2, "n, n, 'Item ' || n, n % 997"))
+        func select(_ id: Int, on queryable: some DqliteQueryable) async throws -> [LineRecord] {
+            [try await queryable.line(id: id), try await queryable.line(id: count + id)]
+        }
+        func lines(_ read: (Int) async throws -> [LineRecord]) async throws -> [LineRecord] {
+            var lines: [LineRecord] = []
+            for id in 1...count { lines += try await read(id) }
+            return lines
+        }
+        try await self.compare(
+            "Two selects in read : without it",
+            ours: { try await lines { id in try await self.database.read { try await select(id, on: $0) } } },
+            theirs: { try await lines { try await select($0, on: self.database) } }, areSame: { $0 == $1 })
     }
 
     /// Compares the steps of a list whose caller chooses the order with those of the plain statement for that order.

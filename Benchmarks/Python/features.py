@@ -325,6 +325,7 @@ ROWS: dict[str, Callable[[Features], None]] = {
     "children": lambda features: features.swift("children"),
     "migrations": lambda features: features.swift("migrations"),
     "reads": lambda features: features.swift("reads"),
+    "closure": lambda features: features.swift("closure"),
     "c": Features.c,
     "python": Features.python,
     "sqlalchemy": Features.sqlalchemy,
