@@ -48,12 +48,8 @@ struct CopyBenchmark {
         let database = try await main.database(named: words[1])
         let operation: @Sendable () async throws -> Void =
             switch words[0] {
-            case "closure": { try await Payment().write(to: database, repeatable: true) }
-            case "once": { try await Payment().write(to: database, repeatable: false) }
-            case "remote-closure": { try await Payment().write(to: remote, repeatable: true) }
-            case "remote-once": { try await Payment().write(to: remote, repeatable: false) }
-            case "mixed":
-                { try await Payment(needsLeader: .random(in: 0..<25) == 0).write(to: database, repeatable: true) }
+            case "closure": { try await Payment().write(to: database) }
+            case "mixed": { try await Payment(needsLeader: .random(in: 0..<25) == 0).write(to: database) }
             case "waiting-closure": { try await Payment().runWithoutGroupCommit(in: database) }
             case "batch": { try await Payment().runBatch(in: database) }
             case "optimistic": { try await Payment().runOptimistically(in: database) }

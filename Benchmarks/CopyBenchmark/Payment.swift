@@ -39,8 +39,8 @@ struct Payment {
         for query in self.rest { try await transaction.execute(query) }
     }
 
-    func write(to database: some DqliteQueryable, repeatable: Bool) async throws {
-        try await database.write(repeatable: repeatable) { try await self.run(in: $0) }
+    func write(to database: DqliteDatabase) async throws {
+        try await database.write(repeatable: true) { try await self.run(in: $0) }
     }
 
     func runWithoutGroupCommit(in database: DqliteDatabase) async throws {

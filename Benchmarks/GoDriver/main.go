@@ -75,9 +75,6 @@ func run() error {
 	if *tenantCount > 0 {
 		return measureTenants(ctx, os.Args[1], os.Args[2], folder)
 	}
-	if *usesWrites {
-		return compareWrites(ctx, os.Args[2], folder)
-	}
 	selected, err := selectWorkloads(*only)
 	if err != nil {
 		return err
