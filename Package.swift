@@ -250,6 +250,9 @@ let package = Package(
         .executableTarget(
             name: "feature-benchmark", dependencies: ["BenchmarkSupport", "CDqliteSQLite", "Dqlite", logging],
             path: "Benchmarks/FeatureBenchmark", swiftSettings: settings, plugins: ["DqliteQueriesPlugin"]),
+        .executableTarget(
+            name: "standard-benchmark", dependencies: ["BenchmarkSupport", "Dqlite", logging],
+            path: "Benchmarks/StandardBenchmark", swiftSettings: settings, plugins: ["DqliteQueriesPlugin"]),
 
         // Generator for the protocol's code and documentation.
         .executableTarget(

@@ -20,16 +20,11 @@ struct CopyBenchmark {
         let database = DqliteDatabase("benchmark.db", configuration: configuration, logger: logger)
         let remote = DqliteClient(
             configuration: .init(seeds: [configuration.node.address], database: "benchmark.db"), logger: logger)
-        let (lines, input) = AsyncStream.makeStream(of: String.self)
-        Thread.detachNewThread {
-            while let line = readLine() { input.yield(line) }
-            input.finish()
-        }
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await database.run() }
             group.addTask { await remote.run() }
             defer { group.cancelAll() }
-            for await line in lines { try await self.respond(to: line, database, remote) }
+            for await line in inputLines() { try await self.respond(to: line, database, remote) }
         }
     }
 
