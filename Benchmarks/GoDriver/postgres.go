@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -24,24 +25,34 @@ type postgres struct {
 	programs string
 	// The options with which the programs of PostgreSQL reach the primary, as clients and standbys do.
 	options []string
+	// The folder of the servers' files, and the user who owns them, or nil for the current one.
+	folder string
+	owner  *syscall.Credential
 }
 
 func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Duration) (err error) {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-	if len(found) == 0 || os.Getuid() == 0 {
-		return errors.New("the comparison needs Debian's package postgresql, which does not run as root")
+	if len(found) == 0 {
+		return errors.New("the comparison needs Debian's package postgresql")
 	}
 	p.name, p.programs, p.isPostgres = "postgres", found[len(found)-1], true
 	if p.log, err = os.Create(filepath.Join(folder, "postgres.log")); err != nil {
 		return err
 	}
+	// The owner may have no access to the benchmark's own folder.
+	if p.folder, err = os.MkdirTemp("/var/tmp", "go-benchmark-postgres-"); err != nil {
+		return err
+	}
 	// Without a password, any user of this machine could run commands as the benchmark's user.
-	secret := filepath.Join(folder, "password")
+	secret := filepath.Join(p.folder, "password")
 	os.Setenv("PGPASSWORD", password)
 	if err := os.WriteFile(secret, []byte(password), 0o600); err != nil {
 		return err
 	}
-	primary := filepath.Join(folder, "primary")
+	if err := p.chooseOwner(p.folder, secret); err != nil {
+		return err
+	}
+	primary := filepath.Join(p.folder, "primary")
 	options := []string{"-D", primary, "-U", "postgres", "-A", "scram-sha-256", "--pwfile", secret}
 	if _, err := p.run(ctx, "initdb", options...); err != nil {
 		return err
@@ -60,7 +71,7 @@ func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Dura
 		return err
 	}
 	for _, name := range []string{"standby1", "standby2"} {
-		standby := filepath.Join(folder, name)
+		standby := filepath.Join(p.folder, name)
 		if _, err := p.run(ctx, "pg_basebackup", append(p.options, "-D", standby, "-R", "-c", "fast")...); err != nil {
 			return err
 		}
@@ -71,6 +82,35 @@ func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Dura
 	return p.waitFor(ctx, "SELECT count(*) = 2 FROM pg_stat_replication WHERE sync_state = 'quorum'")
 }
 
+// chooseOwner gives files to the user nobody if this program runs as root, because PostgreSQL needs another user.
+func (p *postgres) chooseOwner(paths ...string) error {
+	if os.Getuid() != 0 {
+		return nil
+	}
+	nobody, err := user.Lookup("nobody")
+	if err != nil {
+		return err
+	}
+	id, _ := strconv.Atoi(nobody.Uid)
+	group, _ := strconv.Atoi(nobody.Gid)
+	p.owner = &syscall.Credential{Uid: uint32(id), Gid: uint32(group)}
+	for _, path := range paths {
+		if err := os.Chown(path, id, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// command prepares a program of PostgreSQL to run as the owner of the files.
+func (p *postgres) command(ctx context.Context, program string, arguments ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, filepath.Join(p.programs, program), arguments...)
+	command.Dir = p.folder
+	command.Stderr = p.log
+	command.SysProcAttr = &syscall.SysProcAttr{Credential: p.owner}
+	return command
+}
+
 func (p *postgres) startServer(directory string, options ...string) (string, error) {
 	address, err := freeAddress()
 	if err != nil {
@@ -78,8 +118,7 @@ func (p *postgres) startServer(directory string, options ...string) (string, err
 	}
 	host, port, _ := net.SplitHostPort(address)
 	options = append(options, "-D", directory, "-h", host, "-p", port, "-k", "")
-	server := exec.Command(filepath.Join(p.programs, "postgres"), options...)
-	server.Stderr = p.log
+	server := p.command(context.Background(), "postgres", options...)
 	if err := server.Start(); err != nil {
 		return "", err
 	}
@@ -87,12 +126,13 @@ func (p *postgres) startServer(directory string, options ...string) (string, err
 	return address, nil
 }
 
-// stop lets each server end its own processes at once.
+// stop lets each server end its own processes at once, and removes the files.
 func (p *postgres) stop() {
 	for _, server := range p.nodes {
 		server.Process.Signal(syscall.SIGQUIT)
 		server.Wait()
 	}
+	os.RemoveAll(p.folder)
 }
 
 func (p *postgres) waitFor(ctx context.Context, condition string) error {
@@ -111,9 +151,7 @@ func (p *postgres) waitFor(ctx context.Context, condition string) error {
 }
 
 func (p *postgres) run(ctx context.Context, program string, arguments ...string) ([]byte, error) {
-	command := exec.CommandContext(ctx, filepath.Join(p.programs, program), arguments...)
-	command.Stderr = p.log
-	return command.Output()
+	return p.command(ctx, program, arguments...).Output()
 }
 
 // pgbench runs a script with prepared statements, for whole seconds. Without a script, it runs its own transaction.
@@ -123,8 +161,8 @@ func (p *postgres) pgbench(ctx context.Context, script string, clients int, leng
 	if script != "" {
 		options = append(options, "-f", "-")
 	}
-	command := exec.CommandContext(ctx, filepath.Join(p.programs, "pgbench"), append(options, "postgres")...)
-	command.Stdin, command.Stderr = strings.NewReader(script), p.log
+	command := p.command(ctx, "pgbench", append(options, "postgres")...)
+	command.Stdin = strings.NewReader(script)
 	output, err := command.Output()
 	found := regexp.MustCompile(`(?s)actually processed: (\d+).*tps = ([\d.]+)`).FindStringSubmatch(string(output))
 	if err != nil || found == nil {
