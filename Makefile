@@ -123,5 +123,5 @@ test-python: ## Install the Python package in a new virtual environment, and tes
 	@scripts/test-python
 
 benchmark: ## Compare the speed of a node with plain SQLite, and of a cluster with C dqlite and PostgreSQL
-	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite postgres python-package
+	@scripts/install-dependencies sqlite protobuf c-dqlite go-dqlite postgres python-package libpq sysbench
 	@scripts/benchmark

@@ -2,12 +2,14 @@
 // clusters use their default settings and take turns. `scripts/benchmark go` builds and runs this program.
 //
 // With --postgres, it compares our nodes with PostgreSQL instead, as `scripts/benchmark postgres` does. With --leases,
-// it compares them with nodes that have `--leases yes`, as `scripts/benchmark leases` does.
+// it compares them with nodes that have `--leases yes`, as `scripts/benchmark leases` does. With --standard, it runs
+// the workloads of `scripts/benchmark standard`.
 //
 // Usage: go-benchmark DQLITE C_DQLITE_NODE [OPTION...]
 //
 //	go-benchmark DQLITE COPY_BENCHMARK --postgres [OPTION...]
 //	go-benchmark DQLITE COPY_BENCHMARK --leases [OPTION...]
+//	go-benchmark DQLITE STANDARD_BENCHMARK --standard STANDARD_CLIENT [OPTION...]
 package main
 
 import (
@@ -66,6 +68,9 @@ func run() error {
 	defer os.RemoveAll(folder)
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
+	if *standardClient != "" {
+		return compareStandard(ctx, os.Args[2], folder)
+	}
 	if *usesPostgres {
 		return compareWithPostgres(ctx, os.Args[2], folder)
 	}
@@ -148,8 +153,11 @@ func inTurns(measureSide func(side int) (float64, error)) (string, error) {
 		}
 		ratios = append(ratios, values[0][round]/values[1][round])
 	}
-	return fmt.Sprintf("%.0f | %.0f | %.2f | %.2f to %.2f", median(values[0]), median(values[1]), median(ratios),
-		percentile(ratios, 0), percentile(ratios, 100)), nil
+	return fmt.Sprintf("%.0f | %.0f | %s", median(values[0]), median(values[1]), ratioCells(ratios)), nil
+}
+
+func ratioCells(ratios []float64) string {
+	return fmt.Sprintf("%.2f | %.2f to %.2f", median(ratios), percentile(ratios, 0), percentile(ratios, 100))
 }
 
 func median(values []float64) float64 { return percentile(values, 50) }

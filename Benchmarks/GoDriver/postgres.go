@@ -53,7 +53,8 @@ func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Dura
 		return err
 	}
 	primary := filepath.Join(p.folder, "primary")
-	options := []string{"-D", primary, "-U", "postgres", "-A", "scram-sha-256", "--pwfile", secret}
+	// Without a locale, PostgreSQL compares texts by their bytes, as SQLite does.
+	options := []string{"-D", primary, "-U", "postgres", "-A", "scram-sha-256", "--pwfile", secret, "--no-locale"}
 	if _, err := p.run(ctx, "initdb", options...); err != nil {
 		return err
 	}
@@ -65,6 +66,7 @@ func (p *postgres) start(ctx context.Context, folder string, roundTrip time.Dura
 		return err
 	}
 	host, port, _ := net.SplitHostPort(address)
+	p.addresses = []string{address}
 	p.options = []string{"-h", host, "-p", port, "-U", "postgres"}
 	p.source = fmt.Sprintf("host=%s port=%s user=postgres sslmode=disable", host, port)
 	if err := p.waitFor(ctx, "SELECT true"); err != nil {

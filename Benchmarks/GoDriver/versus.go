@@ -43,10 +43,13 @@ func isSelected(names ...string) bool {
 }
 
 // checkSelection returns an error if --only names another workload than these.
-func checkSelection(names []string) error {
-	for _, name := range strings.FieldsFunc(*only, func(letter rune) bool { return letter == ',' }) {
+func checkSelection(names []string) error { return checkList("workload", *only, names) }
+
+// checkList returns an error if a list with commas has another name than these.
+func checkList(kind, list string, names []string) error {
+	for _, name := range strings.FieldsFunc(list, func(letter rune) bool { return letter == ',' }) {
 		if !isListed(name, strings.Join(names, ",")) {
-			return fmt.Errorf("invalid workload %q; choose from %s", name, strings.Join(names, ", "))
+			return fmt.Errorf("invalid %s %q; choose from %s", kind, name, strings.Join(names, ", "))
 		}
 	}
 	return nil
