@@ -6,6 +6,8 @@
 enum { PROBE_INTERVAL = 500 };
 // A member that cannot reach the leader rejects a read after this many milliseconds.
 enum { PATIENCE_OF_MEMBER = 1000 };
+// The age in milliseconds of the data that an optimistic transaction may read.
+enum { LAG_OF_CHECKED_READS = 1000 };
 
 int dqlite_client_read_locally(dqlite_client *client, int64_t maximum_lag_ms) {
     if (maximum_lag_ms < 0 || maximum_lag_ms > INT32_MAX) {
@@ -46,8 +48,11 @@ int dqlc_localize(dqlite_client *client, Dqlite__Request *request, struct dqlc_s
     if (client->transaction.session) request->session_id = client->transaction.session;
     request->read_consistency = DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE;
     request->maximum_staleness_ms = client->local_lag > 0 ? (uint64_t)client->local_lag : 0;
+    // The commit of an optimistic transaction checks its reads, so they need no round of heartbeats.
+    if (client->optimistic && client->local_lag < 0) request->maximum_staleness_ms = LAG_OF_CHECKED_READS;
     request->minimum_commit_index = client->token;
     request->holds_snapshot = client->transaction.is_snapshot && request->body_case == DQLITE__REQUEST__BODY_QUERY_SQL;
+    request->awaits_no_change = request->holds_snapshot && client->callback.is_active;
     return DQLITE_CLIENT_OK;
 }
 

@@ -8546,7 +8546,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[11] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[12] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -8559,15 +8559,17 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[11] =
   { "FEATURE_TURNS", "DQLITE__FEATURE__FEATURE_TURNS", 8 },
   { "FEATURE_SESSION_STATE", "DQLITE__FEATURE__FEATURE_SESSION_STATE", 9 },
   { "FEATURE_TRANSPARENT_BATCHES", "DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES", 10 },
+  { "FEATURE_FOLLOWER_READS", "DQLITE__FEATURE__FEATURE_FOLLOWER_READS", 11 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 11}
+{0, 0},{0, 12}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[11] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[12] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
   { "FEATURE_CHECKED_READS", 7 },
+  { "FEATURE_FOLLOWER_READS", 11 },
   { "FEATURE_LOCAL_READS", 2 },
   { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
@@ -8584,9 +8586,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  11,
+  12,
   dqlite__feature__enum_values_by_number,
-  11,
+  12,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -277,7 +277,7 @@ void   dqlite__blocked_response__free_unpacked
   assert(message->base.descriptor == &dqlite__blocked_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
 {
   {
     "request_id",
@@ -999,6 +999,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[60] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "awaits_no_change",
+    1009,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, awaits_no_change),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
   56,   /* field[56] = accepts_early_response */
@@ -1006,6 +1018,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   27,   /* field[27] = assign */
   43,   /* field[43] = atomic_batch */
   42,   /* field[42] = await_change */
+  60,   /* field[60] = awaits_no_change */
   48,   /* field[48] = begin_turn */
   9,   /* field[9] = cancel */
   15,   /* field[15] = client */
@@ -1071,7 +1084,7 @@ static const ProtobufCIntRange dqlite__request__number_ranges[7 + 1] =
   { 300, 34 },
   { 1000, 52 },
   { 1005, 56 },
-  { 0, 60 }
+  { 0, 61 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1081,7 +1094,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  60,
+  61,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   7,  dqlite__request__number_ranges,
@@ -1560,18 +1573,20 @@ const ProtobufCMessageDescriptor dqlite__blocked_response__descriptor =
   (ProtobufCMessageInit) dqlite__blocked_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCEnumValue dqlite__read_consistency__enum_values_by_number[4] =
+static const ProtobufCEnumValue dqlite__read_consistency__enum_values_by_number[5] =
 {
   { "READ_CONSISTENCY_DEFAULT", "DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT", 0 },
   { "READ_CONSISTENCY_LINEARIZABLE", "DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_LINEARIZABLE", 1 },
   { "READ_CONSISTENCY_LEADER", "DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_LEADER", 2 },
   { "READ_CONSISTENCY_STALE", "DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE", 3 },
+  { "READ_CONSISTENCY_ANY_NODE", "DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_ANY_NODE", 4 },
 };
 static const ProtobufCIntRange dqlite__read_consistency__value_ranges[] = {
-{0, 0},{0, 4}
+{0, 0},{0, 5}
 };
-static const ProtobufCEnumValueIndex dqlite__read_consistency__enum_values_by_name[4] =
+static const ProtobufCEnumValueIndex dqlite__read_consistency__enum_values_by_name[5] =
 {
+  { "READ_CONSISTENCY_ANY_NODE", 4 },
   { "READ_CONSISTENCY_DEFAULT", 0 },
   { "READ_CONSISTENCY_LEADER", 2 },
   { "READ_CONSISTENCY_LINEARIZABLE", 1 },
@@ -1584,9 +1599,9 @@ const ProtobufCEnumDescriptor dqlite__read_consistency__descriptor =
   "ReadConsistency",
   "Dqlite__ReadConsistency",
   "dqlite",
-  4,
+  5,
   dqlite__read_consistency__enum_values_by_number,
-  4,
+  5,
   dqlite__read_consistency__enum_values_by_name,
   1,
   dqlite__read_consistency__value_ranges,

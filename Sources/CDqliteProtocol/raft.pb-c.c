@@ -1883,7 +1883,7 @@ const ProtobufCMessageDescriptor dqlite__message_part__descriptor =
   (ProtobufCMessageInit) dqlite__message_part__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__read_index_request__field_descriptors[1] =
+static const ProtobufCFieldDescriptor dqlite__read_index_request__field_descriptors[3] =
 {
   {
     "context",
@@ -1897,14 +1897,40 @@ static const ProtobufCFieldDescriptor dqlite__read_index_request__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "term",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReadIndexRequest, term),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_index",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReadIndexRequest, last_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__read_index_request__field_indices_by_name[] = {
   0,   /* field[0] = context */
+  2,   /* field[2] = last_index */
+  1,   /* field[1] = term */
 };
 static const ProtobufCIntRange dqlite__read_index_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 1 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor dqlite__read_index_request__descriptor =
 {
@@ -1914,14 +1940,14 @@ const ProtobufCMessageDescriptor dqlite__read_index_request__descriptor =
   "Dqlite__ReadIndexRequest",
   "dqlite",
   sizeof(Dqlite__ReadIndexRequest),
-  1,
+  3,
   dqlite__read_index_request__field_descriptors,
   dqlite__read_index_request__field_indices_by_name,
   1,  dqlite__read_index_request__number_ranges,
   (ProtobufCMessageInit) dqlite__read_index_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__read_index_result__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__read_index_result__field_descriptors[4] =
 {
   {
     "context",
@@ -1947,15 +1973,41 @@ static const ProtobufCFieldDescriptor dqlite__read_index_result__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "term",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReadIndexResult, term),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "environment",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__ReadIndexResult, environment),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__read_index_result__field_indices_by_name[] = {
   0,   /* field[0] = context */
+  3,   /* field[3] = environment */
   1,   /* field[1] = index */
+  2,   /* field[2] = term */
 };
 static const ProtobufCIntRange dqlite__read_index_result__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor dqlite__read_index_result__descriptor =
 {
@@ -1965,7 +2017,7 @@ const ProtobufCMessageDescriptor dqlite__read_index_result__descriptor =
   "Dqlite__ReadIndexResult",
   "dqlite",
   sizeof(Dqlite__ReadIndexResult),
-  2,
+  4,
   dqlite__read_index_result__field_descriptors,
   dqlite__read_index_result__field_indices_by_name,
   1,  dqlite__read_index_result__number_ranges,

@@ -1,5 +1,6 @@
 import DqliteClient
 import DqliteEngine
+import DqliteNode
 import DqliteProtocol
 import NIOCore
 
@@ -35,5 +36,17 @@ struct LocalRead: ImmediateRead {
     func copy(_ rows: UnsafeRawBufferPointer, columns: AnyObject) -> AnyObject {
         // The engine passes an object that `columns(named:)` has returned.
         RowMemory(columns: unsafeDowncast(columns, to: DqliteColumns.self), rows: rows).object
+    }
+}
+
+extension ReadFreshness {
+    var demand: FreshnessDemand { FreshnessDemand(maximumLag: self.maximumLag, minimumIndex: self.minimumIndex) }
+}
+
+extension LocalSink: DirectSession {
+    func openSnapshot() -> Bool { self.session.openSnapshot() }
+
+    func readSnapshot(_ query: DqliteQuery) -> RowMemory? {
+        self.session.readSnapshot(LocalRead(query: query, sizeLimit: self.partLimit)).map { RowMemory(object: $0) }
     }
 }

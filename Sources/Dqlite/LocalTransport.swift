@@ -30,6 +30,9 @@ final class LocalTransport: LinkTransport {
     private struct State {
         var scheduler: RequestScheduler
         var calls: [UInt64: Call] = [:]
+        /// The reads that wait for the node to confirm its data, by number.
+        var waits: [UInt64: (deadline: NIODeadline, completion: @Sendable (DqliteError?) -> Void)] = [:]
+        var lastWait: UInt64 = 0
         /// When the timer that all requests share fires, or `nil` if it is not running.
         var timer: NIODeadline?
         var closeReason: DqliteError?
@@ -86,9 +89,41 @@ final class LocalTransport: LinkTransport {
             database.isEmpty || session.database.hasSameBytes(as: database)
         else { return nil }
         return session.read(
-            LocalRead(query: query, sizeLimit: self.limits.maximumRowSize), staleness: freshness?.maximumLag,
-            minimumIndex: freshness?.minimumIndex ?? 0
+            LocalRead(query: query, sizeLimit: self.limits.maximumRowSize), demand: freshness?.demand
         ).map { RowMemory(object: $0) }
+    }
+
+    func meets(_ freshness: ReadFreshness, in database: String) -> Bool {
+        self.caller.meets(freshness.demand, in: database)
+    }
+
+    func confirm(
+        _ freshness: ReadFreshness, in database: String, until deadline: NIODeadline,
+        completion: @escaping @Sendable (DqliteError?) -> Void
+    ) {
+        let (number, reason) = self.state.withLock { state -> (UInt64, DqliteError?) in
+            if let reason = state.closeReason { return (0, reason) }
+            state.lastWait += 1
+            state.waits[state.lastWait] = (deadline, completion)
+            self.setTimer(at: deadline, &state)
+            return (state.lastWait, nil)
+        }
+        if let reason { return completion(reason) }
+        self.caller.confirm(freshness.demand, in: database) { result in
+            guard let wait = self.state.withLock({ $0.waits.removeValue(forKey: number) }) else { return }
+            guard case .failure(let error) = result else { return wait.completion(nil) }
+            wait.completion(DqliteError(.notLeader, reason: error.message))
+        }
+    }
+
+    func openSession(_ id: UInt64, in database: String) -> (any DirectSession)? {
+        self.sessions.withLock { try? $0.slots.open(id, in: database, make: self.makeSink) }
+    }
+
+    func closeUnusedSession(_ id: UInt64) -> Bool {
+        guard !self.state.withLock({ $0.scheduler.knows(session: id) }) else { return false }
+        self.sessions.withLock { $0.slots.remove(.session(id)) }?.closeUnused()
+        return true
     }
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
@@ -144,6 +179,7 @@ final class LocalTransport: LinkTransport {
     func close(_ error: DqliteError) {
         self.state.withLock { $0.closeReason = $0.closeReason ?? error.with(outcome: .notCommitted) }
         self.fail(with: error) { _ in true }
+        self.failWaits(until: .distantFuture, with: error.with(outcome: .notCommitted))
         self.sessions.withLock { sessions in
             sessions.slots.close()
             sessions.readers = [:]
@@ -165,6 +201,16 @@ final class LocalTransport: LinkTransport {
             call.reply.fail(error.with(outcome: isSent && call.request.mayWrite ? .unknown : .notCommitted))
             if isSent { self.cancel(call.request.id) }
         }
+    }
+
+    /// Fails the reads that wait for a confirmation, and whose deadline is not after `time`.
+    private func failWaits(until time: NIODeadline, with error: DqliteError) {
+        let late = self.state.withLock { state in
+            state.waits.filter { $0.value.deadline <= time }.keys.sorted().compactMap {
+                state.waits.removeValue(forKey: $0)?.completion
+            }
+        }
+        for completion in late { completion(error) }
     }
 
     /// Fails the requests that wait for a paused result that only their own task can read.
@@ -339,7 +385,7 @@ final class LocalTransport: LinkTransport {
         var (late, abandoned): ([UInt64], Set<UInt64>) = ([], [])
         self.state.withLock { state in
             if state.timer == time { state.timer = nil }
-            var next: NIODeadline?
+            var next: NIODeadline? = state.waits.values.lazy.map(\.deadline).filter { $0 > now }.min()
             for (id, call) in state.calls
             where !call.hasPart && call.request.header?.kind?.message.needsDatabase == true {
                 guard let deadline = call.request.deadline else { continue }
@@ -355,5 +401,6 @@ final class LocalTransport: LinkTransport {
         }
         for id in late.sorted(by: >) { self.cancel(id) }
         self.fail(with: .deadlineExceeded(wasSent: true, mayWrite: true)) { abandoned.contains($0.id) }
+        self.failWaits(until: now, with: .deadlineExceeded(wasSent: true, mayWrite: false))
     }
 }

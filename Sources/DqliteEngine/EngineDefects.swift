@@ -49,6 +49,8 @@
         package static let keepsWaitingAfterChange = EngineDefects(rawValue: 1_048_576)
         /// Commits a replay whose results differ from those of the private copy.
         package static let skipsComparison = EngineDefects(rawValue: 2_097_152)
+        /// The round of a deferred BEGIN also proves the session's later transactions.
+        package static let proofOutlivesTransaction = EngineDefects(rawValue: 4_194_304)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

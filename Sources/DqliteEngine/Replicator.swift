@@ -39,6 +39,13 @@ package protocol Replicator: AnyObject, Sendable {
     /// write that was acknowledged before the call.
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void)
 
+    /// The newest commit that this node can have announced to another one as the leader, or `nil` if it is applied.
+    /// That node may already have shown it to a client.
+    var unappliedCommit: LogIndex? { get }
+
+    /// Calls `completion` on any thread once an entry is applied, or with `false` if too many callers wait.
+    func awaitEntry(_ index: LogIndex, completion: @escaping @Sendable (Bool) -> Void)
+
     /// Durably records that the file of a database may contain pages of entries up to `index` from now on. May block.
     ///
     /// - Parameters:

@@ -93,47 +93,26 @@ struct Promotion: Sendable {
 
 /// Reads that wait until a heartbeat round confirms that this node is still the leader (thesis 6.4).
 struct WaitingReads: Sendable {
-    struct Element: Sendable {
-        var context: UInt64
-        /// The commit index when the round started.
-        var index: LogIndex
-    }
-
-    /// The reads that wait for the responses to `round`.
-    private(set) var inFlight: [Element] = []
-    private(set) var round: UInt64 = 0
-    /// The reads that wait for the next round to start.
-    private(set) var waiting: [UInt64] = []
+    /// The reads in the order of their arrival, each with the first round that begins after it. If the messages of
+    /// that round are lost, the responses to a later one confirm the read too.
+    private var queue: [(context: UInt64, round: UInt64)] = []
     /// The other voters of the majority that has confirmed the last reads since the last tick, if there were any.
     var quickest: [NodeID] = []
 
-    var count: Int { self.inFlight.count + self.waiting.count }
+    var count: Int { self.queue.count }
+
+    /// The newest round for which a read waits, or zero.
+    var newestRound: UInt64 { self.queue.last?.round ?? 0 }
 
     /// Returns `true` if a peer gets a message for the newest round. A round needs only the answers of a majority.
     func asks(_ peer: NodeID) -> Bool { self.quickest.isEmpty || self.quickest.contains(peer) }
 
-    mutating func add(_ context: UInt64) { self.waiting.append(context) }
+    mutating func add(_ context: UInt64, round: UInt64) { self.queue.append((context, round)) }
 
-    /// Whether to start a round for the waiting reads. While a round is in flight, new reads wait. If the messages of a
-    /// round are lost, responses to a later heartbeat confirm the round too.
-    var needsRound: Bool { self.inFlight.isEmpty && !self.waiting.isEmpty }
-
-    /// Assigns all waiting reads to a round that starts now.
-    mutating func start(round: UInt64, index: LogIndex) {
-        self.inFlight = self.waiting.map { Element(context: $0, index: index) }
-        self.waiting.removeAll(keepingCapacity: true)
-        self.round = round
-    }
-
-    /// Removes and returns the reads that are confirmed once a majority has acknowledged `round`.
-    mutating func confirmed(through round: UInt64) -> [ReadState] {
-        guard !self.inFlight.isEmpty, self.round <= round else { return [] }
-        defer { self.inFlight.removeAll(keepingCapacity: true) }
-        return self.inFlight.map { ReadState(context: $0.context, index: $0.index) }
-    }
-
-    /// Returns failures for all reads. Call this when the node loses leadership.
-    func failed() -> [ReadState] {
-        (self.inFlight.map(\.context) + self.waiting).map { ReadState(context: $0, index: nil) }
+    /// Removes the reads of all rounds up to `round`, and returns them with their result.
+    mutating func end(through round: UInt64, index: LogIndex?) -> [ReadState] {
+        let ended = self.queue.prefix { $0.round <= round }.map { ReadState(context: $0.context, index: index) }
+        self.queue.removeFirst(ended.count)
+        return ended
     }
 }

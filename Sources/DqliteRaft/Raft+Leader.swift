@@ -63,7 +63,6 @@ extension Raft {
         self.lastHeartbeat = now
         self.leadership?.ticksToHeartbeat = settings.heartbeatTicks
         self.leadership?.beginRound(now: now, settings: settings)
-        self.startWaitingReads()
     }
 
     /// Steps down if no majority has responded within an election timeout (thesis 6.2).
@@ -146,7 +145,6 @@ extension Raft {
         #if PlantedDefects
             if self.defects.contains(.usesCommittedConfiguration) { self.updatePeers() }
         #endif
-        if !hadCommittedInTerm, self.hasCommittedInTerm, self.leadership?.reads.needsRound == true { self.beginRound() }
         if self.configurationIndex <= self.commitIndex, !self.configuration.isVoter(self.id) {
             // This leader has committed its own removal as a voter (thesis 4.2.2). Its last messages announce this to
             // the other members.

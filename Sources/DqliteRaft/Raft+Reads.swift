@@ -1,20 +1,22 @@
-/// Linearizable reads without a log entry (thesis 6.4).
+/// Linearizable reads without a log entry (thesis 6.4, and rule 28).
 extension Raft {
     /// Requests a read index. A read is linearizable if all entries up to this index are applied.
     ///
-    /// `Ready` contains the index once a majority has confirmed that this node is still the leader. All waiting reads
-    /// share a heartbeat round.
+    /// `Ready` contains the index once a majority has confirmed that this node is still the leader. The reads that
+    /// arrive before the next ``ready()`` share a heartbeat round.
     ///
     /// - Parameter context: A value that identifies the read in ``ReadState``.
     package mutating func readIndex(_ context: UInt64) throws(RaftError) {
         self.checkInvariants()
         defer { self.checkInvariants() }
         if self.storageHasFailed { throw .storageFailed }
-        guard let count = self.leadership?.reads.count else { throw .notLeader(leader: self.leader) }
+        guard let count = self.leadership?.reads.count, let round = self.leadership?.round else {
+            throw .notLeader(leader: self.leader)
+        }
         guard count < self.settings.maximumWaitingReads else {
             throw .queueFull(limit: self.settings.maximumWaitingReads)
         }
-        self.leadership?.reads.add(context)
+        self.leadership?.reads.add(context, round: round + 1)
     }
 
     /// Announces each commit to a peer immediately for the next two seconds, because clients read from that peer.
@@ -24,32 +26,27 @@ extension Raft {
         self.leadership?.peers[position].hasReadersUntil = end
     }
 
-    /// Starts a heartbeat round if reads are waiting. Until an entry of its term is committed, the leader does not know
-    /// the commit index, so reads must wait (thesis 6.4, step 1).
+    /// Starts a heartbeat round if a read has arrived since the last one.
     ///
     /// The round does not postpone the next regular heartbeat, because it may go to only some of the peers.
     mutating func beginReadRound() {
         // This is set after each tick. Asking all peers then replaces a voter that has failed or become slow.
         if self.leadership?.announcesCommit == true { self.leadership?.reads.quickest = [] }
-        guard self.leadership?.reads.needsRound == true, self.hasCommittedInTerm else { return }
-        let (now, settings) = (self.now, self.settings)
-        self.leadership?.beginRound(now: now, settings: settings)
-        self.startWaitingReads()
-    }
-
-    mutating func startWaitingReads() {
-        guard let round = self.leadership?.round else { return }
-        if self.leadership?.reads.needsRound == true, self.hasCommittedInTerm {
-            self.leadership?.reads.start(round: round, index: self.commitIndex)
+        if self.leadership?.reads.newestRound ?? 0 > self.leadership?.round ?? 0 {
+            let (now, settings) = (self.now, self.settings)
+            self.leadership?.beginRound(now: now, settings: settings)
         }
-        // A configuration change can remove the voters for which a pending read waits.
+        // An only voter gets no responses, and a configuration change can remove the voters for which a read waits.
         self.confirmReads()
     }
 
+    /// Until an entry of its term is committed, the leader does not know the commit index, so reads must wait (thesis
+    /// 6.4, step 1).
     mutating func confirmReads() {
-        guard self.leadership?.reads.inFlight.isEmpty == false,
+        let index: LogIndex = self.commitIndex
+        guard self.leadership?.reads.count ?? 0 > 0, self.hasCommittedInTerm,
             let round = self.quorum(own: UInt64.max, { $0?.roundAcknowledged ?? 0 }),
-            let confirmed = self.leadership?.reads.confirmed(through: round), !confirmed.isEmpty
+            let confirmed = self.leadership?.reads.end(through: round, index: index), !confirmed.isEmpty
         else { return }
         self.readStates += confirmed
         let quickest: [NodeID]? = self.leadership?.peers.compactMap { peer in
@@ -57,6 +54,58 @@ extension Raft {
         }
         self.leadership?.reads.quickest = quickest ?? []
     }
+
+    // MARK: Requests of followers
+
+    /// Returns a request for a read index. Call this after the reads for it have begun.
+    package mutating func readRequest(_ context: UInt64) -> ReadRequest {
+        var request = ReadRequest(context: context, term: self.term, lastIndex: self.log.lastIndex)
+        request.directory = self.directory
+        request.report = self.ownReport()
+        if self.has(.requestsInOldTerm) { request.term = self.log.lastTerm }
+        return request
+    }
+
+    /// Returns the result for a request that needs no round, because its sender and this leader are a majority in the
+    /// same term. Otherwise, returns `nil`. The request confirms no other read, which may have begun after it was sent.
+    ///
+    /// Pass its report to ``received(_:)`` first.
+    package mutating func answer(_ request: ReadRequest, from sender: NodeID) -> ReadResult? {
+        guard let peer = self.leadership?.peers.first(where: { $0.id == sender }) else { return nil }
+        // These are the tests of `isReliable`. If one fails, a round finds out what has happened to the sender.
+        let hasItsData: Bool =
+            peer.directory == request.directory && peer.lostInRound == nil && !request.report.isRestored
+            && request.lastIndex >= peer.match
+        let voters: Int = self.configuration.servers.count { $0.role == .voter }
+        guard request.term == self.term || self.has(.ignoresTermOfRequest),
+            self.hasCommittedInTerm || self.has(.answersBeforeOwnCommit),
+            self.hasValidVote || self.has(.countsRemovedLeader),
+            self.configuration.isVoter(sender, in: request.directory) || self.has(.countsStandby),
+            hasItsData || self.has(.countsExposedVoter), Quorum.isMajority(2, of: voters) || self.has(.countsTwoOfFive)
+        else { return nil }
+        if self.has(.requestConfirmsOthers) {
+            let index: LogIndex = self.commitIndex
+            self.readStates += self.leadership?.reads.end(through: .max, index: index) ?? []
+        }
+        var result = ReadResult(context: request.context, index: self.commitIndex, term: request.term)
+        result.report = self.ownReport()
+        return result
+    }
+
+    /// Returns `false` if a result rests on the term of this node, which may have forgotten a later one (rule 47).
+    ///
+    /// Pass its report to ``received(_:)`` first.
+    package func mayUse(_ result: ReadResult) -> Bool {
+        if result.term == .zero || self.has(.requestsInOldTerm) { return true }
+        return result.term == self.term && (!self.isRestored || self.has(.countsExposedVoter))
+    }
+
+    /// Returns `true` if a message with the commit index is on its way to a peer.
+    package func hasAnnouncedCommit(to node: NodeID) -> Bool {
+        self.leadership?.peers.contains { $0.id == node && $0.commitSent >= self.commitIndex } ?? false
+    }
+
+    // MARK: Leases
 
     /// Whether a linearizable read needs a round of heartbeats even while the lease lasts (rule 28). A hypervisor can
     /// stop the clock that ends the lease, but no node can replace an only voter.

@@ -75,17 +75,36 @@ extension Raft {
         return request
     }
 
+    /// Processes the report of a ``ReadRequest`` or a ``ReadResult``.
+    package mutating func received(_ report: DataReport) {
+        self.checkInvariants()
+        defer { self.checkInvariants() }
+        self.received(report.sightings, havePulses: report.pulse != nil)
+    }
+
+    /// Returns `true` if a report shows that this node has lost data.
+    package func isExposed(by report: DataReport) -> Bool {
+        report.sightings.contains { self.loss(in: $0, hasPulse: report.pulse != nil) != nil }
+    }
+
+    /// Returns the state that this node's directory has lost, or `nil` if a sighting shows none.
+    private func loss(in sighting: Sighting, hasPulse: Bool) -> Sighting? {
+        var sighting: Sighting = sighting
+        if !hasPulse { sighting.pulse = self.pulse.taken }
+        let isOwn: Bool = sighting.node == self.id && sighting.directory == self.directory
+        return isOwn && !self.hasReached(sighting) ? sighting : nil
+    }
+
     /// Processes the sightings in a message. Call this before the message changes the term or the log.
     ///
     /// - Parameter havePulses: `false` if the sender knows no pulses. Only terms and indexes are compared then.
     mutating func received(_ sightings: [Sighting], havePulses: Bool) {
-        for var sighting in sightings where sighting.pulse <= Self.maximum {
+        for sighting in sightings where sighting.pulse <= Self.maximum {
             guard sighting.node == self.id else {
                 self.remember(sighting, hasPulse: havePulses)
                 continue
             }
-            if !havePulses { sighting.pulse = self.pulse.taken }
-            guard sighting.directory == self.directory, !self.hasReached(sighting) else { continue }
+            guard let sighting = self.loss(in: sighting, hasPulse: havePulses) else { continue }
             // This directory was once in a later state, so the node may have forgotten votes and acknowledgments. If it
             // voted now, it could elect a second leader for a term, or one that lacks a committed entry.
             if self.lostState == nil {
@@ -151,9 +170,8 @@ extension Raft {
         }
     }
 
-    /// Adds a report to each message in the outbox.
-    mutating func addReports() {
-        guard !self.outbox.isEmpty else { return }
+    /// Returns the part of a report that is the same for all recipients.
+    mutating func ownReport() -> DataReport {
         self.rememberSightings()
         var report = DataReport()
         report.isDamaged = self.isDamaged
@@ -166,6 +184,13 @@ extension Raft {
         report.isStopping =
             self.departure != nil && self.configuration.isVoter(self.id, in: self.directory)
             && self.pulse.taken == self.durablePulse
+        return report
+    }
+
+    /// Adds a report to each message in the outbox.
+    mutating func addReports() {
+        guard !self.outbox.isEmpty else { return }
+        var report: DataReport = self.ownReport()
         for position in self.outbox.indices {
             if case .appendEntries = self.outbox[position].message {
                 report.repair = self.mayRepair(self.outbox[position].to) ? .proceed : .wait

@@ -328,9 +328,8 @@ package struct Raft: Sendable {
             self.hardState = HardState(term: term)
             self.held.removeAll()
         }
-        if let leadership = self.leadership {
-            self.readStates += leadership.reads.failed()
-            self.leadership = nil
+        if var leadership = self.leadership.take() {
+            self.readStates += leadership.reads.end(through: .max, index: nil)
         }
         self.role = .follower
         self.leader = leader

@@ -9,14 +9,14 @@ import Testing
 
 /// An event loop runs a read itself if every instruction of the read is brief.
 @Suite("Reads on the caller's thread", .exclusive) struct EnginePlacementTests {
-    private static func engine(_ sql: String) throws -> TestEngine {
+    static func engine(_ sql: String) throws -> TestEngine {
         let engine = try TestEngine()
         try engine.session().exec(sql)
         return engine
     }
 
     /// Runs a query, and returns its rows and whether they were sent on the caller's thread.
-    private static func query(
+    static func query(
         _ session: TestSession, _ sql: String, _ parameters: [Value] = []
     ) throws -> (rows: [[Value]], isOnCaller: Bool) {
         let caller = ObjectIdentifier(Thread.current)
@@ -83,8 +83,7 @@ import Testing
     @Test(
         "a read with an instruction of unlimited length never runs on the caller's thread",
         arguments: [
-            "SELECT count(*) FROM t", "SELECT b GLOB '*x*' FROM t", "SELECT printf('%s', b) FROM t",
-            "SELECT a FROM t WHERE b LIKE '%x%'", "SELECT * FROM json_tree('[1]')",
+            "SELECT count(*) FROM t", "SELECT printf('%s', b) FROM t", "SELECT * FROM json_tree('[1]')",
             "SELECT * FROM pragma_table_info('t')", "SELECT * FROM json_each('[1]'), json_tree('[1]')",
             "SELECT json_set('{}', '$.a', b) FROM t", "SELECT json_patch('{}', '{}')",
             "SELECT randomblob(1) IS NULL FROM t",

@@ -33,6 +33,8 @@ import Testing
             let engine = try self.makeEngine()
             let session = try engine.session()
             for sql in after { _ = try engine.rows(of: sql, in: session) }
+            // Only the lease proves these, and the round of a deferred BEGIN proves its snapshot.
+            if request.kind == .prepare || after.contains("BEGIN") { engine.log.change { $0.holdsLease = false } }
             engine.log.change { $0.isReplaced = true }
             var sink = try engine.send(request.sql, in: session, as: request.kind)
             engine.commit()
@@ -55,15 +57,47 @@ import Testing
     @Test func writesNeedNoRound() throws {
         let (read, write) = ("SELECT v FROM t", "UPDATE t SET v = v || 'x'")
         #expect(try self.rounds(of: [write, "BEGIN IMMEDIATE", read, write, read, "COMMIT"]) == [0, 0, 0, 0, 0, 0])
+        // Nobody waits for the round of a deferred BEGIN that only writes.
         #expect(
-            try self.rounds(of: ["BEGIN", write, read, "INSERT INTO t VALUES ('a', 1)", "END"]) == [0, 0, 0, 0, 0])
+            try self.rounds(of: ["BEGIN", write, read, "INSERT INTO t VALUES ('a', 1)", "END"]) == [1, 0, 0, 0, 0])
     }
 
     @Test func oneRoundConfirmsTheSnapshotOfATransaction() throws {
         let read = "SELECT v FROM t"
-        #expect(try self.rounds(of: [read, read, "BEGIN", read, read, "COMMIT", read]) == [1, 1, 0, 1, 0, 1, 1])
-        #expect(try self.rounds(of: ["BEGIN", read, "ROLLBACK", "BEGIN", read]) == [0, 1, 1, 0, 1])
-        #expect(try self.rounds(of: ["BEGIN", read, "COMMIT; BEGIN; \(read)", read]) == [0, 1, 1, 0])
+        #expect(try self.rounds(of: [read, read, "BEGIN", read, read, "COMMIT", read]) == [1, 1, 1, 0, 0, 0, 1])
+        #expect(try self.rounds(of: ["BEGIN", read, "ROLLBACK", "BEGIN", read]) == [1, 0, 0, 1, 0])
+        #expect(try self.rounds(of: ["BEGIN", read, "COMMIT; BEGIN; \(read)", read]) == [1, 0, 1, 0])
+        #expect(try self.rounds(of: ["BEGIN", "COMMIT; BEGIN", read]) == [1, 0, 1])
+    }
+
+    @Test(arguments: ["COMMIT", "ROLLBACK"]) func endProvesOnlyWhatHasLeftWithoutAProof(end: String) throws {
+        let (begin, read) = ("BEGIN IMMEDIATE", "SELECT v FROM t")
+        #expect(try self.rounds(of: [begin, read, end, begin, end]) == [0, 0, 1, 0, 0])
+    }
+
+    @Test(arguments: [true, false]) func firstQueryWaitsForTheRoundOfBegin(isConfirmed: Bool) throws {
+        let engine = try self.makeEngine()
+        let session = try engine.session()
+        engine.log.change { $0.confirmations = [] }
+        try engine.run("BEGIN", in: session)
+        let sink = try engine.send("SELECT v FROM t", in: session, as: .query)
+        let rounds = try #require(engine.log.now.confirmations)
+        #expect(sink.now.end == nil && rounds.count == 1)
+        rounds[0](isConfirmed)
+        engine.commit()
+        #expect(sink.now.end != nil && sink.error?.code == (isConfirmed ? nil : FailureCode.leadershipLost))
+    }
+
+    @Test func responsesWithoutRowsNeedOnlyTheLease() throws {
+        #expect(try self.rounds(of: ["PRAGMA query_only = ON", "PRAGMA user_version"]) == [0, 1])
+        let engine = try self.makeEngine()
+        let session = try engine.session()
+        engine.log.change { $0.isReplaced = true }
+        #expect(try engine.error(of: "SELECT v FROM t", in: session, as: .prepare) == nil)
+        let error = try engine.error(of: "SELECT v FROM missing", in: session, as: .prepare)
+        #expect(error?.code == FailureCode.leadershipLost)
+        engine.log.change { $0.holdsLease = false }
+        #expect(try engine.error(of: "SELECT v FROM t", in: session, as: .prepare)?.code == FailureCode.leadershipLost)
     }
 
     @Test func leasesBringBackReadsWithoutARound() throws {

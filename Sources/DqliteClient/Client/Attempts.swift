@@ -9,8 +9,6 @@ struct Attempts: Sendable {
     var run: WorkerRun?
     /// The error of the previous attempt if the node was busy.
     var wasBusy: DqliteError?
-    /// Whether the node has rolled back the transaction of the previous attempt.
-    var wasRolledBack = false
     /// The last attempt that has asked for a ``LockTurn``.
     var turn: TurnTransaction?
 

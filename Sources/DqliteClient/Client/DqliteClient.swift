@@ -164,7 +164,8 @@ public final class DqliteClient: DqliteQueryable {
         return try await self.call(.query, sql: query.sql, writes: !query.onlyReads, options, file, line) {
             options async throws(DqliteError) -> DqliteRowSequence in
             let consistency = options.readConsistency ?? self.readConsistency
-            if !options.includesDeclaredTypes, let result = self.read(query, options, consistency) {
+            let near: DqliteCallOptions.ReadConsistency? = self.consistencyNearby(consistency)
+            if let result = self.read(query, options, near) {
                 await self.yieldIfNeeded()
                 return result
             }
@@ -172,8 +173,8 @@ public final class DqliteClient: DqliteQueryable {
             options.readConsistency = consistency
             let deadline: NIODeadline? = options.timeout.map { self.now + TimeAmount(clamping: $0) }
             let rows: DqliteRowSequence
-            if self.mayReadOnAnyNode(consistency) {
-                rows = try await self.queryAnyNode(query, options, file, line)
+            if let near {
+                rows = try await self.queryAnyNode(query, near, options, file, line)
             } else {
                 rows = try await self.queryLeader(query, options, file, line)
             }
@@ -189,16 +190,15 @@ public final class DqliteClient: DqliteQueryable {
     func queryLeader(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        var options = options
-        // The client may have seen an entry in a local read on a follower, which can apply it before the leader does.
-        // The leader must then wait for that entry, or this read would go back in time.
-        if self.readers.isUsed {
-            options.context.minimumIndex = max(
-                options.context.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
-        }
-        return try await self.protect(options) { [options] () async throws(DqliteError) in
+        try await self.protect(options) { () async throws(DqliteError) in
             try await self.attempt(query, options, file, line) { (lease, options, deadline) async throws(DqliteError) in
-                try await lease.connection.query(
+                var options: DqliteCallOptions = options
+                // A follower can show an entry before the leader has applied it. Release 0.10.0 waits only if asked to.
+                if lease.leader.servesLocalReads, !lease.leader.servesFollowerReads {
+                    options.context.minimumIndex = max(
+                        options.context.minimumIndex, self.dialer.floor.minimumIndex(isLocal: false))
+                }
+                return try await lease.connection.query(
                     query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
             }
         }
@@ -250,12 +250,12 @@ public final class DqliteClient: DqliteQueryable {
 
     /// Runs a short read if the node in this process can. Returns `nil` if the read has to run as a request, which
     /// reports all errors.
+    ///
+    /// - Parameter consistency: The result of ``consistencyNearby(_:)``.
     private func read(
         _ query: DqliteQuery, _ options: DqliteCallOptions, _ consistency: DqliteCallOptions.ReadConsistency?
     ) -> DqliteRowSequence? {
-        guard self.dialer.hasLocalNode, query.bindings.problem == nil, self.problem == nil, !Task.isCancelled,
-            OpenTransaction.current.isEmpty, query.selectHasNoTextAsSQL
-        else { return nil }
+        guard self.dialer.hasLocalNode, self.problem == nil, OpenTransaction.current.isEmpty else { return nil }
         let rows =
             if let consistency, let freshness = self.dialer.floor.freshness(for: consistency, isLocal: true) {
                 self.readers.current?.read(query, options, in: self.namedDatabase, freshness: freshness)

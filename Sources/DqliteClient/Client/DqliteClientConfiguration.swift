@@ -45,8 +45,8 @@ public struct DqliteClientConfiguration: Hashable, Sendable {
     /// The largest number of idle connections that the client keeps open with the dqlite encoding. With the protobuf
     /// encoding, the client uses a single connection.
     public var maximumIdleConnections = 16
-    /// The member that runs local reads and live queries, for example the nearest one. By default, the client picks a
-    /// follower at random. The leader runs them while that member cannot.
+    /// The member that runs reads and live queries, for example the nearest one. The leader runs them while that member
+    /// cannot. By default, the leader runs linearizable reads, and a random follower runs the others.
     public var preferredReader: DqliteAddress?
 
     /// Creates a configuration with the default values.

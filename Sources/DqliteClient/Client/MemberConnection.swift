@@ -38,6 +38,12 @@ final class MemberConnection: Sendable {
         /// Lets the next call run. A result keeps only its lease, so that it holds up nothing while it is not read.
         func releasePermits() { self.ticket.withLock { $0.release() } }
 
+        /// Closes the session without waiting, and lets the next call run.
+        func end() {
+            self.connection.drop()
+            self.releasePermits()
+        }
+
         /// Records that the session no longer waits for the write lock.
         func endWait() { self.ticket.withLock { $0.releaseOwn() } }
 
@@ -88,8 +94,6 @@ final class MemberConnection: Sendable {
     private let first: DqliteConnection
     private let state = Mutex(State())
     private let limits: CallLimits
-    /// The end of ``rollsBackReads``.
-    private let endOfRollbacks = Mutex(NIODeadline.distantPast)
 
     /// - Parameter link: A connection to the member. It is closed if this initializer throws.
     init(
@@ -118,11 +122,11 @@ final class MemberConnection: Sendable {
 
     var servesLocalReads: Bool { self.first.opened.has(.localReads) }
 
-    /// Whether the member has rolled back a `read` in the last minute, as it does while its disk is full (rule 72).
-    var rollsBackReads: Bool {
-        get { self.first.link.now < self.endOfRollbacks.withLock { $0 } }
-        set { self.endOfRollbacks.withLock { $0 = newValue ? self.first.link.now + .minutes(1) : .distantPast } }
-    }
+    /// Whether the member can run linearizable reads as a follower. As the leader, it then also waits by itself for
+    /// the commits that a follower has shown.
+    var servesFollowerReads: Bool { self.first.opened.has(.followerReads) }
+
+    var link: ConnectionLink { self.first.link }
 
     var isOpen: Bool { self.first.isOpen }
 
@@ -167,11 +171,9 @@ final class MemberConnection: Sendable {
     func read(
         _ query: DqliteQuery, _ options: DqliteCallOptions, in database: String, freshness: ReadFreshness? = nil
     ) -> RowMemory? {
-        // A request reports the error.
-        guard let query = try? query.withRightComparisons(options, self.first.configuration) ?? query else {
-            return nil
+        query.forDirectRead(options, self.first.configuration).flatMap {
+            self.first.link.read($0, in: database, freshness: freshness)
         }
-        return self.first.link.read(query, in: database, freshness: freshness)
     }
 
     /// - Parameter isForTransaction: Whether the first statement is BEGIN, which can also report a failure to open.
@@ -283,5 +285,14 @@ final class MemberConnection: Sendable {
         defer { withExtendedLifetime(lease) {} }
         let members = try await lease.connection.members(options: .init(timeout: timeout))
         return members.compactMap { try? DqliteServer($0, file: #fileID, line: #line) }
+    }
+}
+
+extension DqliteQuery {
+    /// Returns the query as the calling thread can run it, or `nil` if it needs a request, which reports all errors.
+    func forDirectRead(_ options: DqliteCallOptions, _ configuration: DqliteConnectionConfiguration) -> DqliteQuery? {
+        guard !options.includesDeclaredTypes, self.bindings.problem == nil, !Task.isCancelled, self.selectHasNoTextAsSQL
+        else { return nil }
+        return try? self.withRightComparisons(options, configuration) ?? self
     }
 }

@@ -86,6 +86,24 @@ final class ConnectionLink: Sendable {
         self.transport.read(query, in: database, freshness: freshness)
     }
 
+    /// Waits until the node in this process has confirmed its data, without a request and without a permit.
+    func confirm(
+        _ freshness: ReadFreshness, in database: String, until deadline: NIODeadline
+    ) async throws(DqliteError) {
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        if self.transport.meets(freshness, in: database) { return }
+        let completion = Completion<Void>()
+        self.transport.confirm(freshness, in: database, until: deadline) { error in
+            completion.complete(error.map { .failure($0) } ?? .success(()))
+        }
+        try await completion.wait(onCancel: {}).get()
+    }
+
+    func openSession(_ id: UInt64, in database: String) -> (any DirectSession)? {
+        self.transport.openSession(id, in: database)
+    }
+
+    func closeUnusedSession(_ id: UInt64) -> Bool { self.transport.closeUnusedSession(id) }
     func submit(_ request: OutgoingRequest, reply: Reply) { self.transport.submit(request, reply: reply) }
     func cancel(_ id: UInt64) { self.transport.cancel(id) }
     func consumed(_ id: UInt64, bytes: Int) { self.transport.consumed(id, bytes: bytes) }
@@ -93,11 +111,11 @@ final class ConnectionLink: Sendable {
 
     /// Lets other tasks run from time to time. A task that only reads from a node in the same process may never wait,
     /// so it could otherwise keep a thread forever.
-    func yieldIfNeeded() async {
-        guard self.transport.isLocal, self.localCalls.wrappingAdd(1, ordering: .relaxed).newValue % 16 == 0 else {
-            return
-        }
-        await Task.yield()
+    func yieldIfNeeded() async { if self.transport.isLocal, self.isTimeToYield(after: 4) { await Task.yield() } }
+
+    /// Counts a call to the node in this process. A request is about four times the work of a direct read.
+    func isTimeToYield(after work: UInt64) -> Bool {
+        self.localCalls.wrappingAdd(work, ordering: .relaxed).newValue % 64 < work
     }
 }
 

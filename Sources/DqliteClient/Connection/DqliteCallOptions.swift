@@ -6,7 +6,10 @@ public struct DqliteCallOptions: Hashable, Sendable {
     public struct ReadConsistency: Hashable, Sendable {
         enum Base: Hashable, Sendable {
             case linearizable
-            case leader
+            /// Linearizable, on the leader.
+            case onLeader
+            /// Linearizable, on the node that gets the request.
+            case anyNode
             case stale(maximumLag: Duration)
             case local(maximumLag: Duration, after: UInt64)
         }
@@ -16,7 +19,8 @@ public struct DqliteCallOptions: Hashable, Sendable {
         /// How old the data may be if any node can run the read, or `nil` if only the leader can.
         var maximumLag: Duration? {
             switch self.base {
-            case .linearizable, .leader: nil
+            case .onLeader: nil
+            case .linearizable, .anyNode: .zero
             case .stale(let lag), .local(let lag, _): lag
             }
         }
@@ -24,11 +28,13 @@ public struct DqliteCallOptions: Hashable, Sendable {
         /// The entry that the token of a local read names, zero without a token, or `nil` for other reads.
         var tokenIndex: UInt64? { if case .local(_, let index) = self.base { index } else { nil } }
 
-        /// The read sees every write that was acknowledged before the read began.
+        /// The read sees every write that was acknowledged before the read began, and everything that an earlier
+        /// linearizable read has seen. This is the default.
+        ///
+        /// It runs on the node in the same process, or on ``DqliteClientConfiguration/preferredReader``, after a round
+        /// trip to the leader. Without such a node, or if it lags, the leader runs it.
         public static var linearizable: ReadConsistency { ReadConsistency(base: .linearizable) }
-        /// The read runs on the leader, which does not check that it is still the leader. After a leader change, the
-        /// read may miss recent writes.
-        public static var leader: ReadConsistency { ReadConsistency(base: .leader) }
+        static var onLeader: ReadConsistency { ReadConsistency(base: .onLeader) }
         /// Returns a setting with which a read runs on any node and sees all writes that were acknowledged at least
         /// `maximumLag` before the request arrived.
         ///
@@ -120,6 +126,8 @@ struct CallContext: Hashable, Sendable {
     var minimumIndex: UInt64 = 0
     /// Whether the query reads the snapshot of its session.
     var holdsSnapshot = false
+    /// Whether no wait for a change of that snapshot will follow.
+    var awaitsNoChange = false
     /// Whether the result of that query has a digest, with which a node can check it later.
     var wantsDigest = false
     /// Whether the request only waits for a change of what the session has read from its snapshot.

@@ -251,7 +251,7 @@ public final class DqliteConnection: DqliteQueryable {
         guard !self.isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         if self.link.endSession() {
             self.link.close(DqliteError(.connectionClosed, reason: "the connection was closed"))
-        } else if self.sessionID != 0 {
+        } else if self.sessionID != 0, !self.link.closeUnusedSession(self.sessionID) {
             self.requester.post(CloseSessionRequest())
         }
     }
@@ -288,6 +288,24 @@ public final class DqliteConnection: DqliteQueryable {
     func query(
         _ query: DqliteQuery, options: DqliteCallOptions, in transaction: DqliteTransaction?,
         lease: MemberConnection.Lease? = nil, deadline: NIODeadline? = nil, file: String, line: Int
+    ) async throws(DqliteError) -> DqliteRowSequence {
+        guard let state = transaction?.state, let snapshot = state.snapshot, snapshot.isDirect else {
+            return try await self.request(query, options, in: transaction, lease, deadline, file, line)
+        }
+        return try await self.link.telemetry.measure(.query, sql: query.sql, in: self.database, options, file, line) {
+            options async throws(DqliteError) -> DqliteRowSequence in
+            guard !state.hasFinished, let rows = snapshot.read(query, options, self.configuration) else {
+                return try await self.request(query, options, in: transaction, lease, deadline, file, line)
+            }
+            self.link.telemetry?.willSend(to: self.address)
+            if self.link.isTimeToYield(after: 1) { await Task.yield() }
+            return DqliteRowSequence(rows)
+        }
+    }
+
+    private func request(
+        _ query: DqliteQuery, _ options: DqliteCallOptions, in transaction: DqliteTransaction?,
+        _ lease: MemberConnection.Lease?, _ deadline: NIODeadline?, _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
         try await self.run(.query, query, in: transaction, options, file, line) {
             requester async throws(DqliteError) in

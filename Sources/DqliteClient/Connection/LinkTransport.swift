@@ -20,6 +20,18 @@ package protocol LinkTransport: Sendable {
     ///   - database: The name of the database, or an empty string for the one that session 0 has opened.
     ///   - freshness: The conditions under which any node can run the read, or `nil` if only the leader can.
     func read(_ query: DqliteQuery, in database: String, freshness: ReadFreshness?) -> RowMemory?
+    /// Returns `true` if the node's data is known to be current enough for a read that begins now.
+    func meets(_ freshness: ReadFreshness, in database: String) -> Bool
+    /// Waits until it is, without a request. Only a node in the same process can do that.
+    ///
+    /// - Parameter completion: Called once, on any thread, with an error if the node cannot confirm its data in time.
+    func confirm(
+        _ freshness: ReadFreshness, in database: String, until deadline: NIODeadline,
+        completion: @escaping @Sendable (DqliteError?) -> Void)
+    /// Opens a session without a request. Returns `nil` if its first request has to open it.
+    func openSession(_ id: UInt64, in database: String) -> (any DirectSession)?
+    /// Closes such a session. Returns `false` if it has had a request, so that another one has to close it.
+    func closeUnusedSession(_ id: UInt64) -> Bool
     func submit(_ request: OutgoingRequest, reply: Reply)
     func cancel(_ id: UInt64)
     func consumed(_ id: UInt64, bytes: Int)
@@ -31,11 +43,12 @@ extension LinkTransport {
     package var lastArrival: NIODeadline? { nil }
 }
 
-/// How current a node's data must be for a read.
-package struct ReadFreshness: Sendable {
-    package var maximumLag: Duration
-    /// An entry that the node must have applied, or zero.
-    package var minimumIndex: UInt64
+/// A session with the node in the same process, whose held snapshot the calling thread can read.
+package protocol DirectSession: Sendable {
+    /// Opens the snapshot, whose data is known to be current enough. Returns `false` if a request has to open it.
+    func openSnapshot() -> Bool
+    /// Runs a short query, or returns `nil` if it has to be submitted as a request.
+    func readSnapshot(_ query: DqliteQuery) -> RowMemory?
 }
 
 /// Carries requests over a channel. It runs the channel's handler on the event loop.
@@ -59,6 +72,14 @@ struct ChannelTransport: LinkTransport {
     var closeFuture: EventLoopFuture<Void> { self.channel.closeFuture }
 
     func read(_: DqliteQuery, in _: String, freshness _: ReadFreshness?) -> RowMemory? { nil }
+    func meets(_: ReadFreshness, in _: String) -> Bool { false }
+    func openSession(_: UInt64, in _: String) -> (any DirectSession)? { nil }
+    func closeUnusedSession(_: UInt64) -> Bool { false }
+
+    func confirm(
+        _: ReadFreshness, in _: String, until _: NIODeadline, completion _: @escaping @Sendable (DqliteError?) -> Void
+    ) { preconditionFailure("a node in another process confirms its data with the request") }
+
     func submit(_ request: OutgoingRequest, reply: Reply) { self.onLoop { $0.submit(request, reply: reply) } }
     func cancel(_ id: UInt64) { self.onLoop { $0.cancel(id) } }
     func consumed(_ id: UInt64, bytes: Int) { self.onLoop { $0.consumed(id, bytes: bytes) } }

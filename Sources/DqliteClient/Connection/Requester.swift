@@ -287,9 +287,9 @@ struct Requester: Sendable {
         var options: DqliteCallOptions = options
         if let snapshot {
             guard !Message.mayWrite || Message.kind == .querySQL else { throw .onlyQueries }
-            options.readConsistency = .local(maximumLag: snapshot.maximumLag)
-            options.context.minimumIndex = snapshot.minimumIndex
             options.context.holdsSnapshot = Message.kind == .querySQL
+            options.context.awaitsNoChange = options.context.holdsSnapshot
+            options.require(options.context.holdsSnapshot ? snapshot : snapshot.confirmed)
         }
         let consistency = options.readConsistency
         var buffer = ByteBuffer()
@@ -329,12 +329,13 @@ struct Requester: Sendable {
                 request.minimumCommitIndex = max(options.context.minimumIndex, consistency?.tokenIndex ?? 0)
                 request.wantsCommitIndex = self.link.floor != nil
                 request.holdsSnapshot = options.context.holdsSnapshot
+                request.awaitsNoChange = options.context.awaitsNoChange
                 request.wantsDigest = options.context.wantsDigest
             }
             switch consistency?.base {
             case nil: break
-            case .linearizable: request.readConsistency = .linearizable
-            case .leader: request.readConsistency = .leader
+            case .linearizable, .onLeader: request.readConsistency = .linearizable
+            case .anyNode: request.readConsistency = .anyNode
             case .stale(let maximumLag), .local(let maximumLag, _):
                 request.readConsistency = .stale
                 // Round down, so that the data is never too old. Zero makes the node ask the leader each time.

@@ -89,7 +89,7 @@ extension DqliteClient {
     /// Usually, there is nothing to apply. This finds that out without acquiring the write lock.
     private func mayHaveStep(of plan: MigrationPlan, until deadline: NIODeadline) async throws(DqliteError) -> Bool {
         // After an error, the step reads the history again, and reports it.
-        guard let history = try? await MigrationHistory(of: self.onLeader, options: self.options(until: deadline))
+        guard let history = try? await MigrationHistory(of: self.linearizable, options: self.options(until: deadline))
         else { return true }
         do throws(DqliteError) { return try plan.next(after: history) != nil } catch {
             // Another program may have migrated between the two queries for the history.

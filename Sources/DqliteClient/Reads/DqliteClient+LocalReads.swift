@@ -20,8 +20,14 @@ extension DqliteClient {
             sharing: self, readConsistency: consistency, requiresDatabase: self.requiresDatabase)
     }
 
-    /// This client without local reads.
-    package var onLeader: DqliteClient { self.readConsistency == nil ? self : self.reading(.linearizable) }
+    /// This client with linearizable reads.
+    package var linearizable: DqliteClient { self.hasConsistencies ? self.reading(.linearizable) : self }
+
+    /// This client with linearizable reads that only the leader runs.
+    package var onLeader: DqliteClient { self.hasConsistencies ? self.reading(.onLeader) : self }
+
+    /// Whether the encoding lets a read choose its consistency.
+    var hasConsistencies: Bool { self.configuration.connection.encoding == .protobuf }
 
     /// Makes local reads see a change whose response had no commit index. The response to any query has one.
     func noteChange() async {
@@ -31,26 +37,46 @@ extension DqliteClient {
         _ = try? await client.onLeader.value("SELECT 1", as: Int.self)
     }
 
-    /// Returns `true` for a local read, and for a stale read if a node runs in this process.
-    func mayReadOnAnyNode(_ consistency: DqliteCallOptions.ReadConsistency?) -> Bool {
-        guard let consistency, self.configuration.connection.encoding == .protobuf else { return false }
-        return consistency.tokenIndex != nil || consistency.maximumLag != nil && self.dialer.hasLocalNode
+    /// Returns the consistency with which the member for reads may run a read, or `nil` if it goes to the leader.
+    ///
+    /// - Parameter consistency: That of the call or of this client, or `nil` for the setting of the connections.
+    func consistencyNearby(_ consistency: DqliteCallOptions.ReadConsistency?) -> DqliteCallOptions.ReadConsistency? {
+        guard self.hasConsistencies else { return nil }
+        let chosen = consistency ?? self.configuration.connection.readConsistency ?? .linearizable
+        let isNearby: Bool =
+            switch chosen.base {
+            case .linearizable: self.dialer.hasLocalNode || self.configuration.preferredReader != nil
+            case .stale: self.dialer.hasLocalNode && consistency != nil
+            case .local: true
+            case .onLeader, .anyNode: false
+            }
+        return isNearby ? chosen : nil
     }
 
-    /// Runs a query on the member for local reads, or on the leader if that member cannot run it.
+    /// Runs a query on the member for reads, or on the leader if that member cannot run it.
     func queryAnyNode(
-        _ query: DqliteQuery, _ options: DqliteCallOptions, _ file: String, _ line: Int
+        _ query: DqliteQuery, _ consistency: DqliteCallOptions.ReadConsistency, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int
     ) async throws(DqliteError) -> DqliteRowSequence {
-        var onLeader = options
-        onLeader.readConsistency = .linearizable
-        guard query.onlyReads, let consistency = options.readConsistency else {
-            return try await self.queryLeader(query, onLeader, file, line)
-        }
+        var onLeader: DqliteCallOptions = options
+        onLeader.readConsistency = .onLeader
+        guard query.onlyReads else { return try await self.queryLeader(query, onLeader, file, line) }
         do throws(DqliteError) {
-            return try await self.nearFirst(.read, consistency, onLeader, file, line) {
-                (lease, freshness, deadline) async throws(DqliteError) -> DqliteRowSequence? in
-                var options = options
-                options.context.minimumIndex = freshness.minimumIndex
+            return try await self.nearFirst(consistency, onLeader, file, line) {
+                (member, freshness, deadline) async throws(DqliteError) -> DqliteRowSequence in
+                var freshness: ReadFreshness = freshness
+                if member.link.isLocal {
+                    try await member.link.confirm(freshness, in: self.openedDatabase, until: deadline)
+                    freshness = freshness.confirmed
+                    if let rows = member.read(query, options, in: self.namedDatabase, freshness: freshness) {
+                        self.dialer.telemetry?.willSend(to: member.address)
+                        return DqliteRowSequence(rows)
+                    }
+                }
+                let lease = try await member.lease(for: .read, in: self.openedDatabase, until: deadline)
+                defer { lease.releasePermits() }
+                var options: DqliteCallOptions = options
+                options.require(freshness)
                 return try await lease.connection.query(
                     query, options: options, in: nil, lease: lease, deadline: deadline, file: file, line: line)
             } then: { (rows, onLeader) async throws(DqliteError) -> DqliteRowSequence in
@@ -62,47 +88,42 @@ extension DqliteClient {
         }
     }
 
-    /// Tries a call once on the member for local reads, and then finishes it, on the leader if necessary.
+    /// Tries a call once on the member for reads, and then finishes it, on the leader if necessary.
     ///
     /// - Parameters:
-    ///   - near: Uses the member, or returns `nil` if it cannot.
+    ///   - isOptimistic: Whether the call is an optimistic transaction, which needs a snapshot even without a follower.
+    ///   - near: Uses the member.
     ///   - finish: Gets that result, or `nil` if there is no member or it has failed, and the options for the leader.
     func nearFirst<Near, Value, Failure>(
-        _ use: CallLimits.Use, _ consistency: DqliteCallOptions.ReadConsistency, _ options: DqliteCallOptions,
+        _ consistency: DqliteCallOptions.ReadConsistency, isOptimistic: Bool = false, _ options: DqliteCallOptions,
         _ file: String, _ line: Int,
-        near: (MemberConnection.Lease, ReadFreshness, NIODeadline) async throws(DqliteError) -> Near?,
+        near: (MemberConnection, ReadFreshness, NIODeadline) async throws(DqliteError) -> Near,
         then finish: (Near?, DqliteCallOptions) async throws(Failure) -> Value
     ) async throws(DqliteError) -> Result<Value, Failure> {
-        var (onLeader, hasFailed) = (options, false)
+        var (onLeader, pauses) = (options, false)
         var member: MemberConnection?
         var result: Near?
         do throws(DqliteError) {
-            let deadline: NIODeadline = try self.begin(options, onlyReads: use != .deferredSession).deadline
+            let deadline: NIODeadline = try self.begin(options, onlyReads: !isOptimistic).deadline
             onLeader.context.deadline = deadline
-            member = try await self.readers.connection(until: deadline)
-            // An optimistic transaction needs a snapshot even without a follower, or it would take the write lock.
-            if member == nil, use == .deferredSession { member = try await self.board.leader(until: deadline) }
-            if let lease = try await member?.lease(for: use, in: self.openedDatabase, until: deadline) {
-                defer {
-                    if use != .read { lease.connection.drop() }
-                    lease.releasePermits()
-                }
-                if let freshness = self.dialer.floor.freshness(for: consistency, isLocal: lease.connection.link.isLocal)
-                {
-                    result = try await near(lease, freshness, deadline)
-                }
+            member = try await self.readers.connection(picking: consistency.base != .linearizable, until: deadline)
+            if member == nil, isOptimistic { member = try await self.board.leader(until: deadline) }
+            if let member, let freshness = self.dialer.floor.freshness(for: consistency, isLocal: member.link.isLocal),
+                freshness.maximumLag > .zero || member.servesFollowerReads
+            {
+                result = try await near(member, freshness, deadline)
             }
         } catch {
             guard error.reaction(of: .readOnMember) != .fail else { throw error.at(file: file, line: line) }
             if let member { self.readers.avoid(member.address) }
-            hasFailed = true
+            // The node in this process refuses a linearizable read at once for as long as it lags.
+            pauses = member?.link.isLocal != true || consistency.maximumLag != .zero
         }
-        // A follower can apply an entry before the leader does.
-        onLeader.context.minimumIndex = max(consistency.tokenIndex ?? 0, self.dialer.floor.minimumIndex(isLocal: false))
+        if let token = consistency.tokenIndex { onLeader.context.minimumIndex = token }
         do throws(Failure) {
             let value: Value = try await finish(result, onLeader)
             // Without a leader, the member may still be able to run reads that accept older data.
-            if hasFailed { self.readers.pause() }
+            if pauses { self.readers.pause() }
             return .success(value)
         } catch {
             return .failure(error)

@@ -33,6 +33,7 @@ final class ReadFloor: Sendable {
     /// Returns what a node needs for a read, or `nil` if only the leader can run it.
     func freshness(for consistency: DqliteCallOptions.ReadConsistency, isLocal: Bool) -> ReadFreshness? {
         guard let lag = consistency.maximumLag else { return nil }
+        guard lag > .zero else { return .linearizable }
         guard let token = consistency.tokenIndex else { return ReadFreshness(maximumLag: lag, minimumIndex: 0) }
         guard !self.isUnknown.load(ordering: .acquiring) else { return nil }
         return ReadFreshness(maximumLag: lag, minimumIndex: max(token, self.minimumIndex(isLocal: isLocal)))

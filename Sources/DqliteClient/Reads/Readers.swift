@@ -2,7 +2,7 @@ import DqliteProtocol
 import NIOCore
 import Synchronization
 
-/// Chooses the member that runs a client's local reads and live queries, and keeps the connections to it.
+/// Chooses the member that runs a client's reads and live queries, and keeps the connections to it.
 final class Readers: Sendable {
     struct State {
         /// The member to use whenever it works, or `nil` for any follower.
@@ -30,7 +30,6 @@ final class Readers: Sendable {
     private let connecting: CallSemaphore
     let evaluations: Evaluations
     let writes = WriteCounter()
-    private let wasUsed = Atomic(false)
     /// The work that monitors a connection, and closes it when its task is canceled.
     private let monitors = AsyncStream.makeStream(of: (@Sendable () async -> Void).self)
 
@@ -56,9 +55,6 @@ final class Readers: Sendable {
     // MARK: The member
 
     func prefer(_ address: DqliteAddress) { self.state.withLock { $0.preferred = address } }
-
-    /// Whether the client can have read from a node that is not the leader.
-    var isUsed: Bool { self.wasUsed.load(ordering: .acquiring) }
 
     /// Returns the member to use, or `nil` if the client knows no follower.
     func address() -> DqliteAddress? {
@@ -89,10 +85,14 @@ final class Readers: Sendable {
     var current: MemberConnection? { self.state.withLock { $0.connection } }
 
     /// Returns the connection for local reads, or `nil` if the leader has to run them.
-    func connection(until deadline: NIODeadline) async throws(DqliteError) -> MemberConnection? {
-        guard self.state.withLock({ $0.pausedUntil }) <= self.board.eventLoop.now, let address = self.address() else {
-            return nil
-        }
+    ///
+    /// - Parameter picks: Whether to use any follower if the client prefers none.
+    func connection(picking picks: Bool, until deadline: NIODeadline) async throws(DqliteError) -> MemberConnection? {
+        let (pausedUntil, preferred, current) = self.state.withLock { ($0.pausedUntil, $0.preferred, $0.connection) }
+        guard pausedUntil == .distantPast || pausedUntil <= self.board.eventLoop.now,
+            let address = preferred ?? (picks ? self.address() : nil)
+        else { return nil }
+        if let current, current.address == address, current.isOpen { return current }
         return try await self.connect(to: address, until: deadline) {
             self.current.flatMap { $0.address == address && $0.isOpen ? $0 : nil }
         } open: { link throws(DqliteError) in
@@ -134,7 +134,6 @@ final class Readers: Sendable {
 
     /// Starts the monitor of a new connection. Closes the connection and throws if the client has shut down.
     func begin(on link: ConnectionLink, monitor: @escaping @Sendable () async -> Void) throws(DqliteError) {
-        self.wasUsed.store(true, ordering: .releasing)
         if case .enqueued = self.monitors.continuation.yield(monitor) { return }
         link.close(LeaderBoard.shutDown)
         throw LeaderBoard.shutDown

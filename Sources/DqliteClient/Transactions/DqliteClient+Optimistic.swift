@@ -26,16 +26,17 @@ extension DqliteClient {
         // This call does not count as a write. The batch that commits it does, or else the run with the write lock.
         try await self.call(.transaction, sql: nil, writes: false, options, file, line) {
             options async throws -> (value: Value, results: DqliteBatchResults) in
-            guard self.mayReadOnAnyNode(.local) else {
+            guard self.hasConsistencies else {
                 return try await self.withLock(repeatable: repeatable, options, file, line, body)
             }
             var run: Run<Value>?
-            return try await self.nearFirst(.deferredSession, .local, options, file, line) {
-                (lease, freshness, deadline) async throws(DqliteError) -> Void? in
-                let held: ReadFreshness =
-                    repeatable ? freshness : try await lease.connection.openSnapshot(freshness, until: deadline)
-                try await self.run(body, on: lease.connection, held, options, &run)
-                return ()
+            return try await self.nearFirst(.local, isOptimistic: true, options, file, line) {
+                (member, freshness, deadline) async throws(DqliteError) in
+                let lease = try await member.lease(for: .deferredSession, in: self.openedDatabase, until: deadline)
+                defer { lease.end() }
+                if !repeatable { try await lease.connection.openSnapshot(freshness, until: deadline) }
+                try await self.run(
+                    body, on: lease.connection, repeatable ? freshness : freshness.confirmed, options, &run)
             } then: { (_, _) async throws -> (value: Value, results: DqliteBatchResults) in
                 switch run {
                 case .checkable(let end, let batch):
@@ -63,6 +64,7 @@ extension DqliteClient {
         var own = DqliteCallOptions(timeout: options.timeout, readConsistency: .local(maximumLag: freshness.maximumLag))
         own.context.minimumIndex = freshness.minimumIndex
         own.context.wantsDigest = true
+        own.context.awaitsNoChange = true
         own.sendsSQLUnchanged = options.sendsSQLUnchanged
         let snapshot = DqliteSnapshot(on: session, options: own)
         // Register an open transaction, so that a call that would deadlock in the run with the write lock already fails

@@ -23,19 +23,22 @@ extension DqliteClient {
         let kind: TransactionKind = options.context.kind
         return try await self.call(.transaction, sql: nil, writes: kind == .write, options, file, line) {
             options async throws -> Value in
-            if kind == .read, self.mayReadOnAnyNode(self.readConsistency) {
-                return try await self.readAnyNode(repeatable: repeatable, options, file, line, body)
+            if kind == .read, let consistency = self.consistencyNearby(self.readConsistency) {
+                return try await self.readAnyNode(consistency, repeatable: repeatable, options, file, line, body)
             }
             return try await self.transactOnLeader(mode, repeatable: repeatable, options, file, line, body)
         }
     }
 
     /// Runs a transaction until it needs no further attempt.
+    ///
+    /// - Parameter needsSession: Whether a `read` has a statement that a held snapshot cannot run.
     func transactOnLeader<Value>(
-        _ mode: DqliteTransaction.Mode, repeatable: Bool, _ options: DqliteCallOptions, _ file: String, _ line: Int,
-        _ body: (DqliteTransaction) async throws -> Value
+        _ mode: DqliteTransaction.Mode, repeatable: Bool, needsSession: Bool = false, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         let kind: TransactionKind = options.context.kind
+        var needsSession: Bool = needsSession
         let end: Result<Value, any Error>
         do throws(DqliteError) {
             var attempts = try self.begin(options, onlyReads: kind != .write)
@@ -43,14 +46,9 @@ extension DqliteClient {
             defer { if let number { self.readers.writes.end(number, in: self.configuration.database) } }
             end = try await self.retryInSession(&attempts, for: mode == .deferred ? .deferredSession : .lockingSession)
             { (session, attempts) async throws -> Value? in
-                // On a full disk, each refused write rolls back all transactions, but it leaves a held snapshot open. A
-                // closure that runs only once cannot wait for its own rollback, so it learns from those of others.
-                let wasRolledBack: Bool = exchange(&attempts.wasRolledBack, with: false)
-                if kind == .read, repeatable ? wasRolledBack : session.leader.rollsBackReads,
-                    session.leader.servesLocalReads
-                {
-                    return try await self.readSnapshot(
-                        in: session, repeatable: repeatable, until: attempts.deadline, options, file, line, body)
+                if kind == .read, !needsSession, session.leader.servesFollowerReads {
+                    return try await self.readOnLeader(
+                        in: session, repeatable: repeatable, &needsSession, &attempts, options, file, line, body)
                 }
                 if kind == .write, mode == .immediate, options.sharesCommits, !session.connection.link.isLocal {
                     self.lockTurns?.adopt(session.connection, repeatable: repeatable, &attempts)
@@ -136,9 +134,7 @@ extension DqliteClient {
             }
 
             attempts.wasBusy = nil
-            attempts.wasRolledBack = (loss ?? reason).server?.extendedResultCode == FailureCode.abortRollback
-            if attempts.wasRolledBack, !(loss ?? reason).isTooLong {
-                if options.context.kind == .read { session.leader.rollsBackReads = true }
+            if (loss ?? reason).server?.extendedResultCode == FailureCode.abortRollback, !(loss ?? reason).isTooLong {
                 session.connection.turn.withLock { $0 }?.noteRollback()
             }
 

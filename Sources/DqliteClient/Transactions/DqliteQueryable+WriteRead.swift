@@ -67,9 +67,10 @@ extension DqliteQueryable {
     /// most once, and throws a temporary error if the transaction is lost. A statement that would write fails with
     /// SQLITE_READONLY, but `body` may use the database itself, for example to record its progress.
     ///
-    /// It runs where a single query would: on the leader, or with `reading(.local)` on a nearby node. There, a
-    /// statement that needs a session, such as SAVEPOINT or `changes()`, fails with SQLITE_READONLY too, unless the
-    /// closure is repeatable, and can start over on the leader. In a live query, it reads the query's snapshot.
+    /// It runs where a single query would, and all its queries share one round trip that proves the snapshot current. A
+    /// statement that would change the session, such as SAVEPOINT or a PRAGMA with a new setting, fails with
+    /// SQLITE_READONLY too, unless the closure is repeatable, and can start over in a transaction on the leader. Use
+    /// `withTransaction(.deferred)` for these. In a live query, it reads the query's snapshot.
     ///
     /// - Parameters:
     ///   - repeatable: Whether the client may call `body` again, as in ``write(repeatable:timeout:file:line:_:)``.

@@ -25,7 +25,7 @@ extension DqliteTransaction {
         let request = TransactionQueue.Request(
             scopes: self.scopes + Self.scopesOfTask, onlyReads: query.onlyReads, runsAlone: role.contains(.boundary))
         requester.configuration.callTimeout = self.statementTimeout
-        requester.snapshot = self.state.snapshot
+        requester.snapshot = self.state.snapshot?.nextFreshness
         requester.acceptsEarlyResponses = self.state.sharesCommits
         // With the dqlite encoding, the client could not learn whether the write has ended the transaction.
         if !request.onlyReads, requester.link.encoding == .protobuf {

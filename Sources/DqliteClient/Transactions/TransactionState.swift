@@ -16,7 +16,7 @@ final class TransactionState: Sendable {
         /// The statements in flight.
         var running: [DqliteQuery] = []
         var isInDoubt = false
-        var needsLeader = false
+        var needsSession = false
         /// The number of names that the savepoints of nested transactions have got, and those that are free again.
         var savepoints = 0
         var releasedSavepoints: [String] = []
@@ -37,15 +37,15 @@ final class TransactionState: Sendable {
     let sharesCommits: Bool
     /// The timeout of the call, which each statement has at least.
     let timeout: Duration?
-    /// How current the data must be if the session holds a snapshot instead of a transaction of SQLite.
-    let snapshot: ReadFreshness?
+    /// The snapshot that the session holds instead of a transaction of SQLite, if any.
+    let snapshot: ClosureSnapshot?
     /// Whether BEGIN has failed while a repeatable closure was already running, or a `read` before its closure.
     let hasFailedToBegin = Atomic(false)
     /// The number of closures that need `query_only`. Those of different tasks can end in any order.
     let readOnlyClosures: Atomic<Int> = Atomic(0)
     private let state = Mutex(State())
 
-    init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ReadFreshness? = nil) {
+    init(on link: ConnectionLink, options: DqliteCallOptions = .defaults, snapshot: ClosureSnapshot? = nil) {
         self.scheduler = TransactionScheduler(on: link)
         self.encoding = link.encoding
         self.snapshot = snapshot
@@ -64,7 +64,7 @@ final class TransactionState: Sendable {
     var loss: DqliteError? { self.state.withLock { $0.loss } }
 
     /// Whether the snapshot has refused a statement that a read-only transaction on the leader may accept.
-    var needsLeader: Bool { self.state.withLock { $0.needsLeader } }
+    var needsSession: Bool { self.state.withLock { $0.needsSession } }
 
     func delayCommit(by time: Duration) {
         self.state.withLock { $0.commitDelay += Duration(TimeAmount(clamping: time)) }
@@ -126,9 +126,11 @@ final class TransactionState: Sendable {
     /// Follows a result whose first part has arrived. Its caller takes the statement for a success, and may never read
     /// an error. If such a write fails, the transaction must therefore not be committed (rule 70).
     func opened(_ result: ResponseStream, of query: DqliteQuery) {
+        self.snapshot?.noteRead()
         guard !result.hasSucceeded else { return }
-        // A slow loop must not lose its snapshot, which ends if the node has to pause a result for too long.
-        if self.snapshot != nil { result.buffer() }
+        // A slow loop must not lose its snapshot, which ends if the node has to pause a result for too long. But a
+        // default `read` must not need a temporary file for a result that it only streams.
+        if self.snapshot?.isLinearizable == false { result.buffer() }
         self.scheduler.follow(result) { error in
             let error: DqliteError = self.failed(error, query)
             if !query.onlyReads, self.snapshot == nil { self.end(error) }
@@ -155,7 +157,7 @@ final class TransactionState: Sendable {
         let error: DqliteError = error.with(outcome: .notCommitted).within(self)
         let isRefused: Bool = error.server?.extendedResultCode == FailureCode.readOnly
         self.state.withLock { state in
-            if isRefused, !SQLText.changesRows(query.sql) { state.needsLeader = true }
+            if isRefused, !SQLText.changesRows(query.sql) { state.needsSession = true }
             if error.reaction(of: .readOnMember) != .fail { state.loss = state.loss ?? error }
         }
         return error

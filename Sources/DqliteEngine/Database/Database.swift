@@ -50,6 +50,8 @@ final class Database: AlarmTarget {
         var sessions: [UInt64: any DatabaseSession] = [:]
         /// The times of the alarms that are set, with the next one last. Each serves all deadlines of the database.
         var alarms: [Instant] = []
+        /// When a held snapshot can reach its time limit next, or `nil` if none is open.
+        var snapshotCheck: Instant?
         /// The numbers of the sessions with an overlay connection, and the memory of their connections in bytes.
         var overlaySessions: [UInt64: Int] = [:]
         /// The total memory of the overlay connections, in bytes.
@@ -286,6 +288,7 @@ final class Database: AlarmTarget {
                 expiry.waiter.ticket, because: .writeTimeout(waited: expiry.waited, held: expiry.held))
         }
         self.checkpointAlarm(now: now)
+        self.snapshotAlarm(now: now)
         self.closeUnusedConnections(now: now)
         if self.state.withLock({ exchange(&$0.wakesLane, with: false) || $0.held != nil }) { self.lane.wake() }
     }

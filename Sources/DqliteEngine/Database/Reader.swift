@@ -1,3 +1,5 @@
+internal import CDqliteSQLite
+
 /// A connection on the committed view, with its compiled statements.
 ///
 /// A session uses a reader for one request and then returns it. Reads leave no state behind on the connection, so any
@@ -11,6 +13,10 @@ final class Reader: @unchecked Sendable {
     /// are released first.)
     var statements: StatementCache
     var prepared: StatementCache
+    /// BEGIN and ROLLBACK, once a ``HeldSnapshot`` has needed them.
+    private var control: (begin: Statement, rollBack: Statement)?
+    /// A query of the schema, which SQLite compiles again after each change of it.
+    var schemaProbe: Statement?
     let connection: Connection
     /// The memory for the rows of an ``ImmediateRead``. The system provides its pages when they are first used.
     let rowMemory = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 8)
@@ -21,6 +27,26 @@ final class Reader: @unchecked Sendable {
         self.statements = StatementCache(capacity: statementCapacity)
         self.prepared = StatementCache(capacity: statementCapacity)
         self.connection = connection
+    }
+
+    /// Begins a transaction, whose first read opens its snapshot. This does not read the database.
+    func begin() throws(EngineError) {
+        if self.control == nil, let begin = Statement.ofEngine("BEGIN", on: self.connection) {
+            self.control = Statement.ofEngine("ROLLBACK", on: self.connection).map { (begin, $0) }
+        }
+        if !self.run(self.control?.begin) { try self.connection.execute("BEGIN") }
+    }
+
+    /// See ``Connection/rollBack()``.
+    func rollBack() { if !self.run(self.control?.rollBack) { self.connection.rollBack() } }
+
+    /// Returns `true` if the statement has succeeded.
+    private func run(_ statement: Statement?) -> Bool {
+        guard let statement else { return false }
+        self.connection.authorizer.isOff = true
+        defer { self.connection.authorizer.isOff = false }
+        defer { statement.reset() }
+        return self.connection.charged { statement.step() } == SQLITE_DONE
     }
 
     deinit {

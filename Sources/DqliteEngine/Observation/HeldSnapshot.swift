@@ -13,14 +13,13 @@ final class HeldSnapshot: Sendable {
         var reader: Reader?
         var isBorrowed = false
         var start: Instant?
+        var recordsPages = true
         /// Whether a result can depend on more than the recorded pages.
         var readsEverything = false
         /// Whether a query has asked SQLite for the current time.
         var readsTime = false
         /// Why the snapshot was closed before the session ended it.
         var loss: EngineError?
-        /// The time of the next alarm, or `nil` if none is set.
-        var alarm: Instant?
         /// When the time ends the session's wait for a change, or `nil` if no alarm is set for that.
         var endOfWait: Instant?
     }
@@ -37,6 +36,23 @@ final class HeldSnapshot: Sendable {
     /// When the snapshot was opened, or `nil` if it is not open.
     var start: Instant? { self.state.withLock { $0.start } }
 
+    /// Whether the pager records the pages that the snapshot reads.
+    var recordsPages: Bool { self.state.withLock { $0.recordsPages } }
+
+    /// Calls `body` with the connection, unless the snapshot is closed or a request uses it. Other users wait
+    /// meanwhile, so `body` must be brief.
+    @inline(__always)
+    func ifIdle<Result>(_ body: (Reader) -> Result?) -> Result? {
+        var result: Result?
+        self.state.withLock { state in
+            guard let reader = state.reader, !state.isBorrowed, state.loss == nil, !state.recordsPages,
+                !reader.connection.isInAutocommit
+            else { return }
+            result = body(reader)
+        }
+        return result
+    }
+
     /// Returns the connection of the open snapshot. Pass it to ``takeBack(_:)`` afterwards.
     func borrow() -> Reader? {
         self.state.withLock { state in
@@ -46,7 +62,9 @@ final class HeldSnapshot: Sendable {
     }
 
     /// Opens the snapshot on a connection that the session has borrowed, unless it is open. Throws if it was lost.
-    func open(on reader: Reader) throws(EngineError) {
+    ///
+    /// - Parameter recordsPages: Whether a wait for a change may follow. The snapshot then begins with an empty cache.
+    func open(on reader: Reader, recordsPages: Bool) throws(EngineError) {
         let (isOpen, loss) = self.state.withLock { ($0.reader != nil, $0.loss) }
         if let loss { throw loss }
         let connection = reader.connection
@@ -56,18 +74,21 @@ final class HeldSnapshot: Sendable {
             throw EngineError(code: FailureCode.abortRollback, message: "an earlier error has closed the snapshot")
         }
         if self.database.parts.refusesSnapshots.withLock({ $0 }) { throw .isLeaving }
-        self.database.watchers.withLock { $0.beginReading(self.session) }
-        try connection.execute("BEGIN")
-        // The pager does not see reads from SQLite's cache.
-        connection.charged { _ = sqlite3_db_release_memory(connection.handle) }
-        rp_connection_record_reads(connection.handle, reader.readPages, UInt32(ChangeWatchers.maximumPages))
+        if recordsPages { self.database.watchers.withLock { $0.beginReading(self.session) } }
+        try reader.begin()
+        if recordsPages {
+            // The pager does not see reads from SQLite's cache.
+            connection.charged { _ = sqlite3_db_release_memory(connection.handle) }
+            rp_connection_record_reads(connection.handle, reader.readPages, UInt32(ChangeWatchers.maximumPages))
+        }
         let now = self.database.parts.clock.now
         self.state.withLock {
             $0.reader = reader
             $0.isBorrowed = true
             $0.start = now
+            $0.recordsPages = recordsPages
         }
-        self.setAlarm()
+        self.database.checkSnapshots(at: now + self.limit)
     }
 
     /// Records that a result can change although the pages that were read do not.
@@ -95,12 +116,12 @@ final class HeldSnapshot: Sendable {
         _ = self.release(onlyIfLost: true)
     }
 
-    /// Closes the snapshot between two requests. Returns the pages that were read, or `nil` if it was lost.
+    /// Closes the snapshot between two requests. Returns the pages that were read, or `nil` if they are unknown.
     func end() -> ChangeWatchers.Pages? {
         let pages = self.release()
         return self.state.withLock { state in
-            defer { state = State(alarm: state.alarm, endOfWait: state.endOfWait) }
-            return state.loss != nil ? nil : state.readsEverything ? .all : pages
+            defer { state = State(endOfWait: state.endOfWait) }
+            return state.loss != nil || !state.recordsPages ? nil : state.readsEverything ? .all : pages
         }
     }
 
@@ -123,7 +144,7 @@ final class HeldSnapshot: Sendable {
         guard let reader else { return .only([]) }
         defer { self.database.returnReader(reader) }
         let count = rp_connection_record_reads(reader.connection.handle, nil, 0)
-        reader.connection.rollBack()
+        reader.rollBack()
         guard count <= ChangeWatchers.maximumPages else { return .all }
         return .only(Array(UnsafeBufferPointer(start: reader.readPages, count: Int(count))))
     }
@@ -166,21 +187,35 @@ final class HeldSnapshot: Sendable {
     /// Ends a wait that is due, and closes the snapshot if it is as old as a transaction may become.
     func alarm(now: Instant) {
         self.endWaitIfDue(now: now)
-        let start = self.state.withLock { state in
-            if let alarm = state.alarm, alarm <= now { state.alarm = nil }
-            return state.start
+        guard let end = self.start.map({ $0 + self.limit }) else { return }
+        if end <= now {
+            self.lose(because: .transactionTooLong(self.limit))
+        } else {
+            self.database.checkSnapshots(at: end)
         }
-        guard let start else { return }
-        if now - start >= self.limit { self.lose(because: .transactionTooLong(self.limit)) } else { self.setAlarm() }
+    }
+}
+
+/// An alarm cannot be canceled, and most snapshots last for microseconds, so those of a database share one.
+extension Database {
+    /// Calls ``HeldSnapshot/alarm(now:)`` for each open snapshot, at the latest at `instant`.
+    func checkSnapshots(at instant: Instant) {
+        let isNext: Bool = self.state.withLock { state in
+            if let check = state.snapshotCheck, check <= instant { return false }
+            state.snapshotCheck = instant
+            return true
+        }
+        if isNext { self.setAlarm(at: instant) }
     }
 
-    private func setAlarm() {
-        let alarm = self.state.withLock { state -> Instant? in
-            guard state.alarm == nil else { return nil }
-            state.alarm = state.start.map { $0 + self.limit }
-            return state.alarm
+    func snapshotAlarm(now: Instant) {
+        let (sessions, next) = self.state.withLock { state -> ([any DatabaseSession], Instant?) in
+            guard let check = state.snapshotCheck, check <= now else { return ([], state.snapshotCheck) }
+            state.snapshotCheck = nil
+            return (state.sessions.values.sorted { $0.number < $1.number }, nil)
         }
-        if let alarm { self.database.setAlarm(for: self.session, at: alarm) }
+        if let next { self.setAlarm(at: next) }
+        for session in sessions where session.holdsSnapshot { session.alarm(now: now) }
     }
 }
 

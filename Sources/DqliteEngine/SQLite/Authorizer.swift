@@ -68,6 +68,8 @@ final class Authorizer {
     var isInBatch = false
     /// Whether the session that uses the connection has opened the database with `mode=ro`.
     var isReadOnly: Bool
+    /// Whether a connection on the committed view stands for that of a new session, whose state statements may read.
+    var isOfNewSession = false
     /// Whether the session has changed a setting of the connection, or has TEMP objects.
     var hasOwnState = false
     /// How long the session waits for the write lock, in milliseconds.
@@ -361,7 +363,7 @@ final class Authorizer {
     private func allowsUseOfConnection() -> Bool {
         self.findings.needsConnection = true
         // A view may have been changed since the statement was compiled, and may read that state now.
-        return self.view == .overlay || self.isCompiling || self.isForOverlay()
+        return self.view == .overlay || self.isCompiling || self.isOfNewSession || self.isForOverlay()
     }
 
     private func allowsModule(_ name: UnsafePointer<CChar>?) -> Bool {
@@ -441,7 +443,9 @@ final class Authorizer {
         switch PragmaPolicy.decide(name, argument: argument, maximumCacheSize: self.maximumCacheSize) {
         case .allowed(let writes):
             self.findings.pragmaIsOfDatabase = !writes && PragmaPolicy.isOfDatabase(name)
-            if self.view == .committed, !self.findings.pragmaIsOfDatabase { return self.isForOverlay() }
+            if self.view == .committed, !self.findings.pragmaIsOfDatabase, writes || !self.isOfNewSession {
+                return self.isForOverlay()
+            }
             self.findings.pragmaWrites = writes
             if writes { self.findings.replacement = PragmaPolicy.replacement(of: name, argument: argument) }
             if writes, Self.isTemporary(database) {

@@ -19,8 +19,12 @@ enum Bytecode {
     ///
     /// Each instruction has to be brief. On the overlay, the program must also have no loop.
     ///
-    /// - Parameter access: The allowed use of a row on the overlay, or `nil` on the committed view.
-    static func isBrief(_ sql: String, as access: Access?, on connection: Connection) -> Bool? {
+    /// - Parameters:
+    ///   - access: The allowed use of a row on the overlay, or `nil` on the committed view.
+    ///   - allowsPatterns: Whether the caller limits the arguments of LIKE and GLOB.
+    static func isBrief(
+        _ sql: String, as access: Access?, allowsPatterns: Bool = false, on connection: Connection
+    ) -> Bool? {
         let opcodes =
             switch access {
             case nil: self.opcodesOfReads
@@ -28,7 +32,8 @@ enum Bytecode {
             case .select: self.opcodesOfSelects
             case .update: self.opcodesOfUpdates
             }
-        let functions = access == nil ? self.functionsOfReads : self.functionsOfTransactions
+        var functions = access == nil ? self.functionsOfReads : self.functionsOfTransactions
+        if allowsPatterns { functions.formUnion(["like", "glob"]) }
         let replacements = connection.definitions?.own.replacements ?? []
         let collations = connection.definitions?.own.collationPatterns ?? []
         var (count, start, concatenations) = (0, 0, 0)

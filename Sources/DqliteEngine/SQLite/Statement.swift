@@ -62,6 +62,8 @@ final class Statement {
         static let turnsKeysOn = Traits(rawValue: 1 << 20)
         /// The same for OFF.
         static let turnsKeysOff = Traits(rawValue: 1 << 21)
+        /// The statement has ``needsOverlay`` only because it reads a setting or a counter of its connection.
+        static let readsSession = Traits(rawValue: 1 << 22)
 
         /// A statement with one of these is never cached.
         static let isCompiledForEachRun: Traits = [.isPragma, .isExplain, .rebuildsIndexes, .isReindex]
@@ -104,6 +106,12 @@ final class Statement {
     private var largeRuns = 0
     /// The positions of the bound parameters that the request marks as dates, counted from 1.
     private(set) var boundDates: [Int] = []
+    private var fixedRecompilations: Int32?
+    private var ignoredRecompilations: Int32 = 0
+    /// The schema after the last run on the pool, and the one for which the instructions were examined, if the
+    /// statement has a pattern.
+    private(set) var schemaMark: Int32?
+    private var examinedMark: Int32?
     /// This is `nil` until the statement gets a date.
     var dateVerdict: DateVerdict?
 
@@ -116,7 +124,21 @@ final class Statement {
 
     deinit { sqlite3_finalize(self.handle) }
 
-    var recompilations: Int32 { sqlite3_stmt_status(self.handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
+    /// How often SQLite has compiled the statement again, except in ``ignoringRecompilation(_:)``.
+    var recompilations: Int32 { self.fixedRecompilations ?? self.allRecompilations &- self.ignoredRecompilations }
+
+    private var allRecompilations: Int32 { sqlite3_stmt_status(self.handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
+
+    /// Runs the statement while its schema cannot change, so that all facts about it stay valid.
+    func ignoringRecompilation<Result>(_ run: () -> Result) -> Result {
+        let before: Int32 = self.recompilations
+        self.fixedRecompilations = before
+        defer {
+            self.fixedRecompilations = nil
+            self.ignoredRecompilations = self.allRecompilations &- before
+        }
+        return run()
+    }
 
     /// Whether a statement that writes must be compiled again before its next run.
     ///
@@ -152,6 +174,23 @@ final class Statement {
         self.trialOfWrite =
             self.access == .update ? Trial(ofUpdate: self, on: connection) : Trial(ofInsertOn: connection)
         self.hasBriefInstructions = self.trialOfWrite != nil
+    }
+
+    /// Does the same for a read with a pattern, which SQLite can compile again for each run.
+    ///
+    /// - Parameter mark: Identifies the current schema, or is `nil` if that is not known.
+    func examine(on connection: Connection, schemaMark mark: Int32?) {
+        // Only a run between two equal marks is certain to have had that schema.
+        guard exchange(&self.schemaMark, with: mark) == mark, mark != nil else {
+            self.examined = -1
+            return
+        }
+        self.examined = self.recompilations
+        guard exchange(&self.examinedMark, with: mark) != mark else { return }
+        // Another pattern can choose an index with one of the application's collations.
+        self.hasBriefInstructions =
+            connection.definitions?.own.collationPatterns.isEmpty != false
+            && Bytecode.isBrief(self.sql, as: nil, allowsPatterns: true, on: connection) == true
     }
 
     /// The trial of a brief statement on the overlay.
@@ -277,7 +316,9 @@ final class Statement {
             if traits.contains(.changesTemporary) { traits.insert(.isTemporary) } else { traits.remove(.writes) }
         }
         #if PlantedDefects
-            if connection.defects.contains(.keepsProofAfterRestart), traits == [.readsPragma, .needsOverlay] {
+            if connection.defects.contains(.keepsProofAfterRestart),
+                traits == [.readsPragma, .needsOverlay, .readsSession]
+            {
                 traits = .readsPragma
             }
             if connection.defects.contains(.trustsReadOnly), sqlite3_stmt_readonly(handle) != 0 {
@@ -333,16 +374,18 @@ final class Statement {
         of handle: OpaquePointer, text: UnsafeRawBufferPointer, findings: Authorizer.Findings
     ) -> Traits {
         // EXPLAIN only describes a statement, but `sqlite3_stmt_readonly` returns the value for that statement.
-        if sqlite3_stmt_isexplain(handle) != 0 { return [.isExplain, findings.needsConnection ? .needsOverlay : []] }
+        let readsSession: Traits = [.needsOverlay, .readsSession]
+        if sqlite3_stmt_isexplain(handle) != 0 { return [.isExplain, findings.needsConnection ? readsSession : []] }
         // Virtual tables use PRAGMAs while other statements are compiled, so check the text too.
         if findings.pragma != nil, SQLText.begins(text, with: "PRAGMA") {
             if findings.pragma?.lowercased() == "data_version", !findings.pragmaIsOfDatabase, !findings.pragmaWrites {
-                return [.isPragma, .needsOverlay, .readsDataVersion]
+                return [.isPragma, readsSession, .readsDataVersion]
             }
             if let isOn = findings.keysOfTransaction { return [.isPragma, isOn ? .turnsKeysOn : .turnsKeysOff] }
             // SQLite reports some PRAGMAs as writing although they only read (journal_mode), and others as reading
             // although they write (optimize).
-            return [.isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsOfDatabase ? [] : .needsOverlay]
+            let place: Traits = findings.pragmaWrites || findings.pragmaIsSetting ? .needsOverlay : readsSession
+            return [.isPragma, findings.pragmaWrites ? .writes : [], findings.pragmaIsOfDatabase ? [] : place]
         }
         var traits: Traits = sqlite3_stmt_readonly(handle) == 0 ? .writes : []
         // SQLite reports REINDEX as read-only if there are no indexes, but may recompile it after an index was created.
@@ -369,9 +412,11 @@ final class Statement {
         if findings.mayCommit { traits.insert(.mayCommit) }
         if findings.changesTemporary { traits.insert(.changesTemporary) }
         if !traits.isDisjoint(with: [.writes, .isTransactionControl, .isVacuum, .changesTemporary])
-            || findings.needsConnection || !Self.readKeywords.contains(where: { SQLText.begins(text, with: $0) })
+            || !Self.readKeywords.contains(where: { SQLText.begins(text, with: $0) })
         {
             traits.insert(.needsOverlay)
+        } else if findings.needsConnection {
+            traits.formUnion(readsSession)
         }
         return traits
     }

@@ -45,7 +45,7 @@ package final class EngineSession: Sendable {
     private let stopFlag: StopFlag
     private let resumes: ResumeCount
     let state: Mutex<State>
-    private let runner: StatementRunner
+    let runner: StatementRunner
     /// Called when the session has closed.
     private let closed: @Sendable (EngineSession) -> Void
 
@@ -311,6 +311,7 @@ extension EngineSession: DatabaseSession {
 
     func wasUsed(within time: Duration) -> Bool {
         let now: Instant = self.clock.now
+        if (self.lastRead.end ?? self.opening) + time > now, self.holdsSnapshot { return true }
         return self.state.withLock { !$0.machine.isIdle || $0.machine.lastUse.map { $0 + time > now } == true }
     }
 
@@ -486,7 +487,7 @@ extension EngineSession: Job {
 
     /// Runs the scheduled slice. Does nothing if the slice has already run, or if it now needs another kind of thread,
     /// for which another job was submitted.
-    private func runSlice(for place: SlicePlace?, at thread: SliceThread) {
+    func runSlice(for place: SlicePlace?, at thread: SliceThread) {
         if let slice = self.change({ $0.beginSlice(for: place) }) { self.run(slice, at: thread) }
     }
 
@@ -566,18 +567,7 @@ extension EngineSession: Job {
             let isDone = self.runner.isCommitting
             guard let ticket = self.change({ $0.awaitCommit(isDone: isDone) }) else { return .proceed(nil) }
             // From here on, another thread may be running the session.
-            switch wait {
-            case .commit(let transaction):
-                let (sequence, generation) = (transaction.sequence, transaction.generation)
-                if let outcome = self.database.awaitCommit(through: sequence, of: generation, for: self, ticket) {
-                    self.commitReached(ticket, outcome)
-                }
-            case .leadership:
-                self.database.parts.replicator.confirmLeadership { isConfirmed in
-                    self.commitReached(ticket, isConfirmed ? .committed : .unknown(.leadershipLost))
-                }
-            case .transfer: self.database.awaitTransfer(for: self, ticket)
-            }
+            self.begin(wait, ticket)
             return nil
         case .awaitsIndexes(let needed, let progress):
             guard let ticket = self.change({ $0.awaitCommit(isDone: false) }) else { return .proceed(nil) }

@@ -93,6 +93,12 @@ final class Execution: @unchecked Sendable {
         var needsProof = false
         /// Whether this node has been the leader since the request began, or the request accepts an older state.
         var isProven = false
+        /// Whether the lease is enough, because the response shows no rows.
+        var acceptsLease = false
+        /// Whether the current wait is for the transaction's ``TransactionProof``.
+        var awaitsProofOfBegin = false
+        /// Whether the request has waited for the commits that a follower can have shown before it began.
+        var hasAwaitedEntry = false
         /// The value of ``Database/newestTerm`` when the request began.
         var term = Term.zero
         /// Whether the response also waits for what the session's *early responses* have shown. Those were sent inside
@@ -150,6 +156,8 @@ final class Execution: @unchecked Sendable {
     var batch: AtomicBatch?
     /// How often the request has asked for the write lock. Outside of a transaction, each statement does.
     var lockRequests = 0
+    /// Whether a transaction was open before the request.
+    var wasInTransaction = false
     /// The state of the session before the request, if its client has asked for the state.
     var earlierState: SessionState?
     /// Whether the session had its own settings or TEMP objects before a request of go-dqlite.

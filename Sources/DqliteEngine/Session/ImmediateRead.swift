@@ -1,6 +1,7 @@
 internal import CDqliteSQLite
 package import DqliteProtocol
 internal import DqliteRaft
+internal import Synchronization
 
 /// A query of a caller in the same process that runs on the calling thread. See ``EngineSession/run(_:isCurrent:)``.
 package protocol ImmediateRead {
@@ -44,9 +45,13 @@ extension EngineSession {
     @inline(__always)
     private func runInline<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> Read.Rows? {
         if self.lacksDatabase { return nil }
-        return self.database.readImmediately(isCurrent: isCurrent, noting: self.lastRead) { reader in
-            read.withSQL { reader.statements.statement(for: $0) }
-        } run: { reader, statement in
+        return self.database.withIdleReader(isCurrent: isCurrent) { self.run(read, on: $0) }
+    }
+
+    @inline(__always)
+    private func run<Read: ImmediateRead>(_ read: Read, on reader: Reader) -> Read.Rows? {
+        let statement: Statement? = read.withSQL { reader.statements.statement(for: $0) }
+        return self.database.runBriefly(statement, on: reader, noting: self.lastRead) { statement in
             let memory = reader.rowMemory
             var rows = CellRowsWriter(memory.baseAddress!, capacity: min(memory.count, read.sizeLimit))
             guard statement.bind(read), statement.hasOnlyAllowedDates, statement.readRows(into: &rows) else {
@@ -57,6 +62,42 @@ extension EngineSession {
                 columns: statement.columns { read.columns(named: $0) })
         }
     }
+
+    // MARK: Held snapshots
+
+    /// Whether the session holds a snapshot, whose further reads need no check of the node's data.
+    package var hasOpenSnapshot: Bool { self.holdsSnapshot }
+
+    /// Opens the snapshot of a session that has had no request, on the calling thread. The caller knows that this
+    /// node's data is recent enough.
+    ///
+    /// - Returns: `false` if a request has to open it, for example because no read connection is idle.
+    package func openSnapshot() -> Bool {
+        guard !self.lacksDatabase, let reader = self.database.takeReader() else { return false }
+        let snapshot: HeldSnapshot = self.runner.snapshot
+        // A follower must refuse a closure that may need an unchecked index (rule 67).
+        let isOpen: Bool =
+            reader.connection.indexes?.areChecked == true
+            && (try? snapshot.open(on: reader, recordsPages: false)) != nil
+        if !snapshot.takeBack(reader) { self.database.returnReader(reader) }
+        guard self.isOver else { return isOpen }
+        // Another thread may have closed the session before the snapshot was open.
+        snapshot.close()
+        return false
+    }
+
+    /// Runs a query of the held snapshot on the calling thread, under the conditions of ``run(_:isCurrent:)``.
+    package func readSnapshot<Read: ImmediateRead>(_ read: Read) -> AnyObject? where Read.Rows == AnyObject {
+        self.lacksDatabase ? nil : self.runner.snapshot.ifIdle { self.run(read, on: $0) }
+    }
+
+    /// Closes a session that has had no request on the calling thread.
+    package func closeUnused() {
+        guard case .schedule = self.state.withLock({ $0.machine.close() }) else { return }
+        self.runSlice(for: .ending, at: .caller)
+    }
+
+    // MARK: Requests
 
     /// Runs Query or QuerySQL on the calling thread under the same conditions, and writes the body of the whole Rows
     /// response. An open transaction also prevents this.
@@ -88,17 +129,22 @@ extension EngineSession {
         }
         let number = script.sql == nil ? script.statementID : nil
         guard case .possible(let prepared) = self.immediateReads(preparedStatement: number) else { return false }
-        return self.database.readImmediately(isCurrent: isCurrent, noting: self.lastRead) { reader in
-            if let sql = script.sql { return reader.statements.statement(for: sql) }
-            return prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
-        } run: { _, statement in
-            var parameters = script.parameters
-            guard script.parameterCount == statement.parameterCount,
-                (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
-                statement.hasOnlyAllowedDates || self.encoding == .dqlite,
-                statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
-            else { return nil }
-            return true
+        return self.database.withIdleReader(isCurrent: isCurrent) { reader in
+            let statement: Statement? =
+                if let sql = script.sql {
+                    reader.statements.statement(for: sql)
+                } else {
+                    prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
+                }
+            return self.database.runBriefly(statement, on: reader, noting: self.lastRead) { statement in
+                var parameters = script.parameters
+                guard script.parameterCount == statement.parameterCount,
+                    (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
+                    statement.hasOnlyAllowedDates || self.encoding == .dqlite,
+                    statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
+                else { return nil }
+                return true
+            }
         } ?? false
     }
 }
@@ -107,32 +153,45 @@ extension Database {
     /// The stop flag of connections that run immediate reads, which are too short to be stopped.
     private static let neverStops = StopFlag()
 
+    /// Calls `read` with an idle read connection, and returns its result if that is known to be current.
+    @inline(__always)
+    fileprivate func withIdleReader<Result>(isCurrent: Bool, _ read: (Reader) -> Result?) -> Result? {
+        guard isCurrent || (!self.needsRounds && self.unappliedCommit == nil), let reader = self.takeReader() else {
+            return nil
+        }
+        defer { self.returnReader(reader) }
+        let term = self.newestTerm
+        // The lease counts only after the snapshot was opened (rule 28).
+        guard let result = read(reader), isCurrent || self.leaseIsProof(in: term) else { return nil }
+        return result
+    }
+
     /// Runs a statement on the calling thread if it is certain to be short.
     ///
     /// - Parameters:
-    ///   - find: Returns the statement on a read connection, or `nil` if it is not compiled there.
+    ///   - statement: The statement, or `nil` if it is not compiled on this connection.
     ///   - run: Binds the parameters and reads the rows, or returns `nil` if this fails.
     @inline(__always)
-    fileprivate func readImmediately<Result>(
-        isCurrent: Bool, noting lastRead: LastRead, _ find: (Reader) -> Statement?, run: (Reader, Statement) -> Result?
+    fileprivate func runBriefly<Result>(
+        _ statement: Statement?, on reader: Reader, noting lastRead: LastRead, run: (Statement) -> Result?
     ) -> Result? {
-        guard isCurrent || !self.needsRounds, let reader = self.takeReader() else { return nil }
-        defer { self.returnReader(reader) }
         let connection = reader.connection
         guard connection.definitions?.isOutdated != true, let indexes = connection.indexes, indexes.areChecked,
-            let statement = find(reader), statement.traits.isEmpty,
-            statement.isBrief, statement.hasSmallResult()
+            let statement, statement.traits.isEmpty, statement.isBrief, statement.hasSmallResult()
         else { return nil }
         connection.progress.stopFlag = Self.neverStops
-        connection.beginMemory()
+        connection.beginMemory(patternCount: statement.patternCount)
         connection.isBrief = true
         connection.progress.begin(isBrief: true)
-        let term = self.newestTerm
-        let result = connection.charged { run(reader, statement) }
-        statement.reset()
+        func runAndReset() -> Result? {
+            defer { statement.reset() }
+            return connection.charged { run(statement) }
+        }
+        let result: Result? =
+            statement.patternCount == 0 ? runAndReset() : reader.withPatterns(of: statement, runAndReset)
         let scannedRows = statement.takeScannedRows()
-        // The snapshot was opened before this point (rules 28 and 67).
-        guard let result, indexes.areChecked, isCurrent || self.leaseIsProof(in: term) else {
+        // The snapshot was opened before this point (rule 67).
+        guard let result, indexes.areChecked else {
             if connection.progress.wasCutShort { statement.isLong = true }
             _ = connection.takeWait()
             return nil

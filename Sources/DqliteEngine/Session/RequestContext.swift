@@ -11,10 +11,14 @@ package struct RequestContext: Hashable, Sendable {
     package var isCurrent = false
     /// How old the data may be if any node can run the request, or `nil` if only the leader can.
     package var staleness: Duration?
+    /// Whether any node can run the request, but must give the result that a new session on the leader would get.
+    package var replacesLeader = false
     /// The entry that this node must have applied, or zero.
     package var minimumIndex = LogIndex.zero
     /// Whether the request reads the snapshot that the session keeps.
     package var holdsSnapshot = false
+    /// Whether a wait for a change may follow, for which a snapshot that opens has to record the pages that it reads.
+    package var mayAwaitChange = true
     /// Whether the request runs nothing, and waits for a change of what the session has read from that snapshot.
     package var awaitsChange = false
     /// Whether a result contains the declared types of its columns.
@@ -58,12 +62,15 @@ package struct RequestContext: Hashable, Sendable {
     package init(_ header: RequestHeader, timeout: Duration?) {
         self.timeout = timeout
         self.requiresTransaction = header.inTransaction
-        self.isCurrent = header.readConsistency == .leader || header.readConsistency == .stale
-        if header.readConsistency == .stale {
-            self.staleness = .milliseconds(Int64(clamping: header.maximumStalenessMilliseconds))
+        self.replacesLeader = header.readConsistency == .anyNode
+        self.isCurrent = header.readConsistency == .stale || self.replacesLeader
+        if self.isCurrent {
+            let milliseconds: UInt64 = self.replacesLeader ? 0 : header.maximumStalenessMilliseconds
+            self.staleness = .milliseconds(Int64(clamping: milliseconds))
         }
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         self.holdsSnapshot = header.holdsSnapshot
+        self.mayAwaitChange = !header.awaitsNoChange
         self.wantsDeclaredTypes = header.wantsDeclaredTypes
         self.acceptsEarlyResponse = header.acceptsEarlyResponse
         self.wantsEnd = header.wantsEnd

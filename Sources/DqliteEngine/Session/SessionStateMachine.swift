@@ -322,7 +322,7 @@ struct SessionStateMachine<Operation: Sendable>: Sendable {
         return .run(.proceed(outcome))
     }
 
-    /// Continues an operation that has called ``awaitCommit(isDone:)`` to wait for a leadership transfer.
+    /// Continues an operation that has called ``awaitCommit(isDone:)`` to wait for a transfer or an entry.
     mutating func transferEnded(_ ticket: UInt64) -> Action {
         guard case .operating(var run) = self.state, case .awaitsCommit(ticket, _) = run.phase else { return .none }
         run.place = .pool(.preparation)

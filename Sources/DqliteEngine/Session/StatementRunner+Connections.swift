@@ -8,12 +8,15 @@ extension StatementRunner {
         switch view {
         case .committed:
             let reader = try self.openReader()
-            if self.holdsSnapshot { try self.snapshot.open(on: reader) }
+            if self.holdsSnapshot {
+                try self.snapshot.open(on: reader, recordsPages: self.running.context.mayAwaitChange)
+            }
             return reader.connection
         case .overlay where self.holdsSnapshot:
             throw EngineError(
                 code: FailureCode.readOnly,
-                message: "a snapshot can only read the database; this statement writes, or needs a session")
+                message: "attempt to write a readonly database: a snapshot can only read, but this statement writes, "
+                    + "or needs a session, as in a deferred transaction")
         case .overlay:
             if let writer = self.findWriter() { return writer.connection }
             if self.isOnCopy {
@@ -58,8 +61,18 @@ extension StatementRunner {
         let reader = Reader(
             connection: try self.connect(.committed),
             statementCapacity: 4 * min(self.configuration.statementCacheCapacity, 1 << 20))
+        reader.connection.authorizer.isOfNewSession = self.readsNewSession
         self.reader = reader
         return reader
+    }
+
+    /// Whether a reader may answer what a statement asks about its session. The session has written nothing, and has
+    /// the default settings, like each reader.
+    var readsNewSession: Bool { self.holdsSnapshot && self.running.context.replacesLeader }
+
+    /// Returns `true` if a statement that was compiled on the committed view cannot run there.
+    func needsOverlay(_ statement: Statement) -> Bool {
+        statement.traits.contains(.needsOverlay) && !(statement.traits.contains(.readsSession) && self.readsNewSession)
     }
 
     private func connectOverlay() throws(EngineError) -> Connection {
@@ -83,6 +96,7 @@ extension StatementRunner {
         reader.connection.progress.stopFlag = self.stopFlag
         reader.connection.authorizer.isStateless = self.isStateless
         reader.connection.authorizer.isReadOnly = self.mode == .readOnly
+        reader.connection.authorizer.isOfNewSession = self.readsNewSession
         self.reader = reader
         return reader
     }

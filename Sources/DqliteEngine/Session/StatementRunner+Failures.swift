@@ -26,7 +26,10 @@ extension StatementRunner {
         if code.primary == SQLITE_ERROR, let missing = self.connection?.missingDefinition {
             error.awaitsDefinition = missing.isTemporary
             // With this code, clients repeat a local read on the leader, which may have the definition.
-            if !self.database.isLeading { error.code = FailureCode.notLeader }
+            // A follower that replaces the leader has the same ones.
+            if !self.database.isLeading, self.execution?.context.replacesLeader != true {
+                error.code = FailureCode.notLeader
+            }
         }
         do throws(EngineError) {
             // SQLite can report a failed read as another error, such as a missing table.

@@ -7,6 +7,10 @@ enum Wait {
     case commit(OverlayTransaction)
     /// The other nodes confirm that this node is still the leader.
     case leadership
+    /// The round that the transaction's BEGIN has started ends.
+    case proof(TransactionProof)
+    /// This entry is applied. The statement has not run yet.
+    case entry(LogIndex)
     /// A leadership transfer succeeds or fails. The statement has not run yet.
     case transfer
 }
@@ -34,13 +38,19 @@ extension StatementRunner {
         execution.gate.transaction = execution.effects.commits?.last
         execution.gate.needsProof = false
         // A script can end one transaction and begin the next.
-        if !execution.isAtFirstStatement || !self.hasSnapshotInTransaction { self.isSnapshotConfirmed = false }
+        let isSameTransaction: Bool = execution.isAtFirstStatement && self.isInTransaction
+        if !isSameTransaction || !self.hasSnapshotInTransaction { self.isSnapshotConfirmed = false }
+        if !isSameTransaction { self.dropProofOfBegin() }
         if self.respondsEarly() { return response }
         if self.showsState(response) || self.startsTurn {
             self.requireSeenState()
+            execution.gate.acceptsLease = self.showsNoRows(response)
+            if self.isCommit(response), !self.owesProof { execution.gate.needsProof = false }
         } else if self.isRollback(response) {
             // No commit will prove what the transaction has read under the write lock.
-            execution.gate.needsProof = self.database.needsRounds
+            execution.gate.needsProof = self.owesProof && self.database.needsRounds
+        } else if self.isDeferredBegin(response), self.database.needsRounds, self.proofOfBegin == nil {
+            self.proofOfBegin = TransactionProof(term: execution.gate.term, from: self.database.parts.replicator)
         }
         #if PlantedDefects
             if self.has(.provesOnlySomeErrors), case .failure(let error) = response,
@@ -90,6 +100,50 @@ extension StatementRunner {
         }
     }
 
+    func dropProofOfBegin() {
+        #if PlantedDefects
+            if self.has(.proofOutlivesTransaction) { return }
+        #endif
+        self.proofOfBegin = nil
+    }
+
+    /// The traits of the statement if the request has only one, and that has succeeded without a result.
+    private func traits(ofOnly response: Execution.Response) -> Statement.Traits {
+        let execution = self.running
+        guard !response.isError, execution.isAtFirstStatement, let statement = execution.run.statement,
+            statement.columnCount == 0
+        else { return [] }
+        return statement.traits
+    }
+
+    private func isCommit(_ response: Execution.Response) -> Bool {
+        self.traits(ofOnly: response).contains(.mayCommit) && !self.isInTransaction
+    }
+
+    private func isDeferredBegin(_ response: Execution.Response) -> Bool {
+        self.traits(ofOnly: response).contains(.isTransactionControl) && self.isInTransaction && !self.holdsWriteLock
+            && !self.running.wasInTransaction
+    }
+
+    /// Returns `true` for a prepared statement, and for a PRAGMA that has changed a setting. Whatever a client does
+    /// with them needs a proof of its own.
+    private func showsNoRows(_ response: Execution.Response) -> Bool {
+        if case .statement = response { return true }
+        return self.traits(ofOnly: response).subtracting(.needsOverlay) == .isPragma
+            && self.running.effects.hasChangedSession
+    }
+
+    /// Returns an entry that has to be applied before a request may read the committed view (rule 28).
+    func waitOfSnapshot() -> Wait? {
+        let execution = self.running
+        // The overlay has all of this leader's entries. If any node may run the request, that node has waited.
+        guard !execution.context.isCurrent, !execution.context.isBatch, !self.isPinned,
+            execution.kind != .exec, execution.kind != .execSQL,
+            !exchange(&execution.gate.hasAwaitedEntry, with: true)
+        else { return nil }
+        return self.database.unappliedCommit.map(Wait.entry)
+    }
+
     private var hasSnapshotInTransaction: Bool { self.isInTransaction && self.overlay?.connection.hasSnapshot == true }
 
     private func requireSeenState() {
@@ -114,6 +168,7 @@ extension StatementRunner {
             !self.overlayIsVoid, !self.startsTurn
         else { return false }
         self.shownEarly = self.overlay?.seen.transaction
+        self.owesProof = true
         #if PlantedDefects
             if self.has(.confirmsEarlyResponses) { self.shownEarly = nil }
         #endif
@@ -127,13 +182,26 @@ extension StatementRunner {
             guard self.database.outcome(of: transaction) == .committed else { return .commit(transaction) }
             execution.gate.transaction = nil
         }
+        if execution.effects.commits != nil, !self.isInTransaction { self.owesProof = false }
         guard execution.gate.needsProof, !execution.gate.isProven else { return nil }
         execution.gate.isProven = self.database.leaseIsProof(in: execution.gate.term)
-        if execution.gate.isProven { return nil }
-        // In a transaction, the lease is enough if the end will prove what was read under the write lock, or if a round
-        // has proved the snapshot. The request does not count as proven, because it may still end the transaction.
-        let hasOtherProof: Bool = self.isInTransaction && (self.holdsWriteLock || self.isSnapshotConfirmed)
-        return hasOtherProof && self.database.holdsLease(in: execution.gate.term) ? nil : .leadership
+        if execution.gate.isProven {
+            self.owesProof = false
+            return nil
+        }
+        // In the remaining cases, the request does not count as proven, because it may still end the transaction.
+        guard self.database.holdsLease(in: execution.gate.term) else { return .leadership }
+        if execution.gate.acceptsLease { return nil }
+        guard self.isInTransaction else { return .leadership }
+        let proof: TransactionProof? = self.proofOfBegin?.term == execution.gate.term ? self.proofOfBegin : nil
+        if self.isSnapshotConfirmed || proof?.isConfirmed == true { return nil }
+        if self.holdsWriteLock {
+            self.owesProof = true
+            return nil
+        }
+        guard let proof, proof.isConfirmed != false else { return .leadership }
+        execution.gate.awaitsProofOfBegin = true
+        return .proof(proof)
     }
 
     /// Records how the wait that ``nextWait()`` returned has ended.
@@ -152,8 +220,11 @@ extension StatementRunner {
                 if self.has(.takesAnyCommitAsProof) { execution.gate.isProven = true }
             #endif
             return nil
+        // That round began before the request, so ``nextWait()`` still has to check the lease.
+        case .committed where exchange(&execution.gate.awaitsProofOfBegin, with: false): return nil
         case .committed:
             execution.gate.isProven = self.database.newestTerm == execution.gate.term
+            if execution.gate.isProven { self.owesProof = false }
             self.isSnapshotConfirmed = execution.gate.isProven && self.hasSnapshotInTransaction
             return execution.gate.isProven ? nil : .leadershipLost
         }

@@ -117,7 +117,7 @@ extension StatementRunner {
         guard offset < sql.count || kind == .querySQL else { return .none }
         let text = UnsafeRawBufferPointer(rebasing: sql[offset...])
         if view == .committed, let statement = self.findReader()?.statements.statement(for: text) {
-            if !statement.traits.contains(.needsOverlay) {
+            if !self.needsOverlay(statement) {
                 return try self.found(statement, tail: sql.count, on: .committed)
             }
             view = .overlay
@@ -145,7 +145,7 @@ extension StatementRunner {
             if kind == .querySQL { throw Self.emptyStatement }
             return .none
         }
-        if view == .committed, statement.traits.contains(.needsOverlay) {
+        if view == .committed, self.needsOverlay(statement) {
             execution.run.statement = nil
             guard try self.compileNext(sql, on: try self.use(.overlay)) != nil else { return .none }
         }

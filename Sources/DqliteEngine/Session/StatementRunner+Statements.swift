@@ -18,6 +18,7 @@ extension StatementRunner {
                     if case .caller = thread { return .moves(.pool(.preparation)) }
                     return .finished(self.refuseUnconfirmed())
                 }
+                if let wait = self.waitOfSnapshot() { return .waits(wait) }
                 if self.lacksDatabase, !self.isInTransaction { throw Engine.notFound(self.database.name) }
                 if execution.kind == .prepare { return .finished(.statement(try self.prepare())) }
                 // A request must not see the rowid and the counts of an earlier request on the same connection.
@@ -372,12 +373,16 @@ extension StatementRunner {
         if connection.view == .overlay, connection.takeWait() { statement.isLong = true }
         let traits = statement.traits
         // EXPLAIN compiles without limits, so examine a read only after it has run with the current schema.
-        if !statement.isLong,
+        if !statement.isLong, connection.view == .committed, statement.patternCount > 0 {
+            self.reader?.examinePatterns(of: statement)
+        } else if !statement.isLong,
             connection.view == .committed || traits.isEmpty && self.isInWriteTransaction(on: connection)
         {
             statement.examine(on: connection)
         }
-        if self.holdsSnapshot, statement.readsMoreThanPages(on: connection) { self.snapshot.noteUnrecordedRead() }
+        if self.holdsSnapshot, self.snapshot.recordsPages, statement.readsMoreThanPages(on: connection) {
+            self.snapshot.noteUnrecordedRead()
+        }
         if traits.contains(.changesTemporary) { self.overlay?.hasOwnState = true }
         self.noteEnd(of: statement)
         // A session without the write lock has written nothing.

@@ -74,6 +74,10 @@ final class StatementRunner: @unchecked Sendable {
     var shownEarly: OverlayTransaction?
     /// Whether a round of heartbeats has confirmed the snapshot of the open transaction.
     var isSnapshotConfirmed = false
+    /// The round that the BEGIN of the open transaction has started, if any.
+    var proofOfBegin: TransactionProof?
+    /// Whether a response under the write lock has left without a proof, which the end of its transaction must bring.
+    var owesProof = false
     /// Whether the client has results from a private copy that this leader has not reproduced yet (rule 86).
     var awaitsReplay = false
     var execution: Execution?
@@ -135,7 +139,10 @@ final class StatementRunner: @unchecked Sendable {
         self.execution = execution
         if execution.kind != .finalize { self.noteStatement(of: execution) }
         self.noteTurn(of: execution)
-        execution.effects.expectsTransaction = self.isInTransaction
+        execution.wasInTransaction = self.isInTransaction
+        execution.effects.expectsTransaction = execution.wasInTransaction
+        // The node may have rolled back the transaction since the last request.
+        if !execution.wasInTransaction { self.dropProofOfBegin() }
         execution.earlierState = self.sessionState
         if execution.context.isFromGo { execution.hadSettings = self.hasSettings }
         execution.gate.term = self.database.newestTerm

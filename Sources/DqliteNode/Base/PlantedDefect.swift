@@ -26,6 +26,8 @@
         case keepsIDAfterRemoval
         /// These break rule 47.
         case needsNoWitness, supportsAnyLog, stopsWithoutPulses, ignoresShutdown
+        /// These break rule 28.
+        case joinsSentRequest, followerIgnoresIndex
         /// These break rule 66.
         case selectsByClock, expiresByClock, deletesLastState, deletesOnlyAfterWrites, storesOnlyAsLeader
 

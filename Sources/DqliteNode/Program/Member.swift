@@ -64,6 +64,8 @@ final class Member: Sendable {
     ) throws {
         let (logger, state) = (surroundings.logger, surroundings.watchers.makeMemberState())
         let failed: @Sendable (DqliteNodeError) -> Void = { state.fail($0) }
+        var settings = RaftCore.Settings(configuration)
+        settings.environment = try surroundings.definitions.get().environment
         let log = try directory.openLog(of: node, configuration, logger: logger)
         let data = LocalData(directory: directory, log: log, engines: EngineSlot())
         var start: Raft.Start
@@ -99,7 +101,7 @@ final class Member: Sendable {
         delegate.mayReplaceData = { state.change { $0.mayReplaceData = true } }
         delegate.noticed = { logger.log($0, of: state.current, transport) }
         let driver = RaftDriver(
-            id: NodeID(node.id), settings: RaftCore.Settings(configuration), log: log, start: start,
+            id: NodeID(node.id), settings: settings, log: log, start: start,
             engines: data.engines, newest: surroundings.watchers.newest, transport: transport, delegate: delegate,
             logger: logger)
         let member = Membership(
@@ -217,7 +219,7 @@ final class Member: Sendable {
             Duty(name: "promise") { try await self.enrollment.shortenPromise(from: self.start.promise) },
             Duty(name: "security") {
                 try await self.surroundings.security?.watch(logger: self.surroundings.logger) {
-                    self.driver.isFresh(within: .seconds(5), including: .zero)
+                    self.driver.meets(FreshnessDemand(within: .seconds(5)))
                         ? try? self.engines.engine?.databaseNames() : nil
                 }
             },

@@ -87,11 +87,9 @@ private struct NoCluster: Cluster {
     let view = ClusterView()
     let appliedIndex: LogIndex = .zero
     let newestIndex = NewestIndex()
+    let unappliedCommit: LogIndex? = nil
 
     func change(_: ClusterChange, completion: @escaping Completion) { completion(.failure(.notLeader)) }
-    func confirmFreshness(within _: Duration, completion: @escaping Completion) { completion(.failure(.notLeader)) }
-    func confirmFreshness(within _: Duration, including _: LogIndex, completion: @escaping Completion) {
-        completion(.failure(.notLeader))
-    }
-    func isFresh(within _: Duration, including _: LogIndex) -> Bool { false }
+    func confirm(_: FreshnessDemand, completion: @escaping Completion) { completion(.failure(.notLeader)) }
+    func meets(_: FreshnessDemand) -> Bool { false }
 }

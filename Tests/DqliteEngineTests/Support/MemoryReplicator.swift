@@ -34,6 +34,9 @@ final class MemoryReplicator: Replicator {
         var reclaimSpace: @Sendable () -> Void = {}
         /// The requests for proof of leadership, which the test answers itself unless this is `nil`.
         var confirmations: [@Sendable (Bool) -> Void]?
+        var unappliedCommit: LogIndex?
+        /// The reads that wait for that entry, which the test continues itself.
+        var entryWaits: [@Sendable (Bool) -> Void] = []
     }
 
     private let state = Mutex(State())
@@ -187,6 +190,12 @@ final class MemoryReplicator: Replicator {
 
     var holdsLease: Bool { self.state.withLock { $0.holdsLease } }
     var needsRounds: Bool { self.state.withLock { $0.needsRounds } }
+
+    var unappliedCommit: LogIndex? { self.state.withLock { $0.unappliedCommit } }
+
+    func awaitEntry(_ index: LogIndex, completion: @escaping @Sendable (Bool) -> Void) {
+        self.state.withLock { $0.entryWaits.append(completion) }
+    }
 
     func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
         let answer = self.state.withLock { $0.confirmations?.append(completion) == nil ? !$0.isReplaced : nil }

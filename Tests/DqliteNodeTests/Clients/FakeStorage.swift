@@ -235,14 +235,11 @@ final class FakeCluster: Cluster {
         }
     }
 
-    func confirmFreshness(
-        within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
-    ) { completion(self.isServing ? .success(()) : .failure(.noFreshness)) }
+    var unappliedCommit: LogIndex? { nil }
 
-    func confirmFreshness(
-        within bound: Duration, including minimum: LogIndex,
-        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
-    ) { self.confirmFreshness(within: bound, completion: completion) }
+    func confirm(_ demand: FreshnessDemand, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
+        completion(self.isServing ? .success(()) : .failure(.noFreshness))
+    }
 
-    func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool { self.isServing }
+    func meets(_ demand: FreshnessDemand) -> Bool { self.isServing }
 }

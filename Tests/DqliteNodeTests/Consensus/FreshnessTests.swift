@@ -13,10 +13,7 @@ import Testing
 
         func send(_ envelopes: [Envelope]) {}
         func update(_ configuration: Configuration) {}
-        func send(_ message: ReadIndexMessage, to node: NodeID) {
-            guard case .request(let context) = message else { return }
-            self.requests.withLock { $0.append((context, node)) }
-        }
+        func send(_ message: ReadIndexMessage, to node: NodeID) {}
     }
 
     private final class Time: Sendable {
@@ -47,7 +44,9 @@ import Testing
     private static let leader = NodeID(2)
 
     init() {
-        self.freshness = Freshness(transport: self.transport, clock: { [time] in time.now })
+        self.freshness = Freshness(transport: self.transport, clock: { [time] in time.now }) {
+            [transport] leader, context in transport.requests.withLock { $0.append((context, leader)) }
+        }
     }
 
     private func ask(within bound: Duration = .milliseconds(500), leader: NodeID? = Self.leader) {
@@ -194,11 +193,76 @@ import Testing
     @Test func errorNamesLimitOfPendingRequests() {
         for _ in 0..<Freshness.maximumRequests {
             self.ask(within: .zero)
-            self.time.pass(1)
+            self.freshness.received(LogIndex(7), for: self.contexts[self.contexts.count - 1])
         }
         #expect(self.results.all == [])
         self.ask(within: .zero)
         #expect(self.results.lastError?.message.contains("limit: 256") == true)
+    }
+
+    // MARK: Linearizable reads
+
+    private func askForLeader() {
+        self.freshness.confirm(within: .zero, replacesLeader: true, leader: Self.leader) { [results] in
+            results.add($0)
+        }
+    }
+
+    @Test func fifthReadWaitsForARequestThatIsSentAfterIt() throws {
+        for _ in 0..<6 { self.ask(within: .zero) }
+        #expect(self.contexts.count == 4)
+        // The result of the second request also stands for that of the first.
+        self.freshness.received(LogIndex(7), for: self.contexts[1])
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all == [true, true] && self.contexts.count == 5)
+        self.freshness.received(LogIndex(7), for: self.contexts[4])
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all.count == 6)
+    }
+
+    @Test(arguments: [true, false]) func lateFollowerLeavesReadsToTheLeader(hasResult: Bool) throws {
+        self.ask()
+        self.time.pass(10)
+        self.freshness.received(LogIndex(7), for: self.contexts[0])
+        self.freshness.applied(through: LogIndex(7))
+        self.askForLeader()
+        self.ask(within: .zero)
+        self.time.pass(10)
+        if hasResult { self.freshness.received(LogIndex(8), for: self.contexts[2]) }
+        self.time.pass(29)
+        self.freshness.tick(applied: LogIndex(7), leader: Self.leader)
+        #expect(self.results.all == [true])
+        // Four round trips have passed. Later reads do not wait at all, until the node has caught up.
+        self.time.pass(2)
+        self.freshness.tick(applied: LogIndex(7), leader: Self.leader)
+        self.askForLeader()
+        #expect(self.results.all == [true, false, false])
+        self.freshness.received(LogIndex(8), for: self.contexts[2])
+        self.freshness.applied(through: LogIndex(8))
+        self.askForLeader()
+        #expect(self.results.all == [true, false, false, true])
+    }
+
+    @Test func followerThatIsFarBehindDoesNotWait() throws {
+        self.askForLeader()
+        self.freshness.received(LogIndex(1001), for: self.contexts[0])
+        #expect(self.results.all == [false])
+    }
+
+    /// Release 0.10.0 names no environment, and does not wait for its own commit index.
+    @Test(arguments: [0, 2] as [UInt64]) func otherLeaderGetsTheReadsUntilItIsReplaced(environment: UInt64) throws {
+        self.askForLeader()
+        self.freshness.received(LogIndex(7), for: self.contexts[0], environment: environment)
+        self.freshness.applied(through: LogIndex(7))
+        self.askForLeader()
+        #expect(self.results.all == [false, false] && self.contexts.count == 1)
+        self.time.pass(500)
+        self.askForLeader()
+        self.freshness.received(LogIndex(7), for: try #require(self.contexts.dropFirst().first))
+        self.askForLeader()
+        self.freshness.received(LogIndex(7), for: try #require(self.contexts.last))
+        self.freshness.applied(through: LogIndex(7))
+        #expect(self.results.all == [false, false, false, true])
     }
 
     @Test func readsFailIfAskedNodeIsNotLeader() throws {
@@ -212,5 +276,11 @@ import Testing
         self.freshness.received(LogIndex(1), for: try #require(self.contexts.first) &+ 1)
         self.freshness.applied(through: LogIndex(1))
         #expect(self.results.all == [])
+    }
+}
+
+extension Freshness {
+    fileprivate func received(_ index: LogIndex?, for context: UInt64, environment: UInt64 = 1) {
+        self.received(ReadResult(context: context, index: index, environment: environment), applied: .zero)
     }
 }

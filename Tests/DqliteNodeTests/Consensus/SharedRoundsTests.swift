@@ -42,14 +42,17 @@ import Testing
         self.network.read("a", in: shared)
         self.network.read("b", in: shared)
         self.network.runSendingThread()
-        self.network.read("c", in: shared)
+        for name in ["c", "d", "e", "f", "g"] {
+            self.network.read(name, in: shared)
+            self.network.runSendingThread()
+        }
+        #expect(self.network.rounds.withLock { $0.count } == 4)
+        #expect(self.network.endRounds(isConfirmed) == ["a", "b", "c", "d", "e"].map { "\($0) \(isConfirmed)" })
+
+        self.network.read("h", in: shared)
         self.network.runSendingThread()
         #expect(self.network.rounds.withLock { $0.count } == 1)
-        #expect(self.network.endRounds(isConfirmed) == ["a \(isConfirmed)", "b \(isConfirmed)"])
-
-        self.network.read("d", in: shared)
-        self.network.runSendingThread()
-        #expect(self.network.endRounds(true) == ["c true", "d true"])
+        #expect(self.network.endRounds(true) == ["f true", "g true", "h true"])
         #expect(self.network.scheduled.withLock { $0.isEmpty })
     }
 

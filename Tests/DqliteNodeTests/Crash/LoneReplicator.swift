@@ -5,6 +5,8 @@ import DqliteRaft
 protocol LoneReplicator: Replicator {}
 
 extension LoneReplicator {
+    var unappliedCommit: LogIndex? { nil }
+    func awaitEntry(_: LogIndex, completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
     var hasOtherCopies: Bool { false }
     var needsRounds: Bool { false }
 

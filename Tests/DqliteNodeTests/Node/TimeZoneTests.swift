@@ -27,6 +27,9 @@ struct TimeZoneTests {
                 try await database.execute("CREATE TABLE t (time DEFAULT (time(0, 'unixepoch', 'localtime')))")
                 let expected: String = try await database.value("INSERT INTO t DEFAULT VALUES RETURNING time")
                 if zone != nil { #expect(expected == "09:17:00") }
+                let query: DqliteQuery = "SELECT time(0, 'unixepoch', 'localtime')"
+                #expect(try await database.value(query) == expected)
+                #expect(try await database.read { try await $0.value(query) } == expected)
                 try await withThrowingDiscardingTaskGroup { group in
                     for task in 0..<6 {
                         group.addTask {

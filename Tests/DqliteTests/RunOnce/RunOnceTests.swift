@@ -127,8 +127,8 @@ struct RunOnceTests {
         }
     }
 
-    @Test(arguments: [Route.ownNode, .socket]) func fullDiskFailsOnlyTheFirstRead(route: Route) async throws {
-        try await route.with { client, database in
+    @Test(arguments: [Route.ownNode, .socket]) func fullDiskFailsNoRead(route: Route) async throws {
+        try await route.with { client, database async throws in
             var runs = 0
             func count(_ transaction: DqliteTransaction) async throws -> Int {
                 runs += 1
@@ -136,17 +136,8 @@ struct RunOnceTests {
                 try database.refuseWrite()
                 return try await transaction.value("SELECT count(*) FROM wide")
             }
-            let error = await #expect(throws: DqliteError.self) { try await client.read(count) }
-            #expect(error?.canBeRetried == true)
             for _ in 0..<3 { #expect(try await client.read(count) == 300) }
-            #expect(runs == 4)
-            // The program has not asked for a snapshot, so its second attempt gets a session.
-            let savepoint: DqliteQuery = "SAVEPOINT own; RELEASE own"
-            let refusal = await #expect(throws: DqliteError.self) {
-                try await client.read { try await $0.execute(savepoint) }
-            }
-            #expect(refusal?.canBeRetried == true)
-            try await client.read { try await $0.execute(savepoint) }
+            #expect(runs == 3)
         }
     }
 

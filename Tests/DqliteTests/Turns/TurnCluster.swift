@@ -2,6 +2,7 @@ import Dqlite
 import DqliteClient
 import DqliteTesting
 import NIOCore
+import NIOPosix
 import Synchronization
 import TestTraits
 import Testing
@@ -12,6 +13,7 @@ struct TurnCluster: Sendable {
     let leader: DqliteDatabase
     let followers: [DqliteDatabase]
     let followerIDs: [UInt64]
+    private let delay: Delay
 
     /// A table into which a copy and the leader insert different rowids. After the largest one, SQLite chooses random
     /// ones, and the column `_rowid_` keeps the copy from noticing that.
@@ -37,12 +39,7 @@ struct TurnCluster: Sendable {
             configuration.callTimeout = .seconds(60)
             configuration.node.consensus.electionTimeout = .seconds(isTimeSimulated ? 2 : 5)
             let dial = configuration.node.dial!
-            configuration.node.dial = { address, eventLoop in
-                dial(address, eventLoop).flatMapThrowing { channel in
-                    try channel.pipeline.syncOperations.addHandler(DelayHandler(delay), position: .first)
-                    return channel
-                }
-            }
+            configuration.node.dial = { address, eventLoop in delay.add(to: dial(address, eventLoop)) }
             configure(&configuration)
         }
         try await DqliteTestCluster.withDatabases(configure: prepare) { cluster in
@@ -55,8 +52,25 @@ struct TurnCluster: Sendable {
                 if !weighs { follower.client.lockTurns?.ignoreBalance() }
             }
             delay.oneWay.store(roundTrip.nanoseconds / 2, ordering: .relaxed)
-            try await body(TurnCluster(cluster: cluster, leader: leader, followers: followers, followerIDs: others))
+            try await body(
+                TurnCluster(cluster: cluster, leader: leader, followers: followers, followerIDs: others, delay: delay))
         }
+    }
+
+    /// Runs a remote client whose links have the same delay as those between the nodes.
+    func withClient(
+        encoding: DqliteConnectionConfiguration.Encoding = .protobuf, reader: DqliteDatabase? = nil,
+        _ body: (DqliteClient) async throws -> Void
+    ) async throws {
+        var configuration = DqliteClientConfiguration(seeds: self.cluster.addresses, database: self.leader.name)
+        configuration.callTimeout = .seconds(60)
+        configuration.connection.encoding = encoding
+        configuration.preferredReader = zip(self.cluster.ids, self.cluster.addresses).first { $0.0 == reader?.status?.id }?.1
+        configuration.connection.dial = { [delay] address, eventLoop in
+            let address = DqliteAddress(address)!
+            return delay.add(to: ClientBootstrap(group: eventLoop).connect(host: address.host!, port: address.port!))
+        }
+        try await DqliteClient.withClient(configuration: configuration, logger: Copies.logger, body)
     }
 
     /// Runs closures with the numbers from 0 on, in five tasks on each instance, and expects each to run once.
@@ -104,7 +118,16 @@ struct TurnCluster: Sendable {
         func next() -> Int { self.value.add(1, ordering: .relaxed).oldValue }
     }
 
-    private final class Delay: Sendable { let oneWay = Atomic<Int64>(0) }
+    private final class Delay: Sendable {
+        let oneWay = Atomic<Int64>(0)
+
+        func add(to channel: EventLoopFuture<any Channel>) -> EventLoopFuture<any Channel> {
+            channel.flatMapThrowing { channel in
+                try channel.pipeline.syncOperations.addHandler(DelayHandler(self), position: .first)
+                return channel
+            }
+        }
+    }
 
     /// Delays both directions of a connection.
     private final class DelayHandler: ChannelDuplexHandler {

@@ -1,6 +1,7 @@
 import Dqlite
 import DqliteTesting
 import Foundation
+import NIOCore
 import Testing
 
 /// A way in which a program reaches its database.
@@ -50,6 +51,16 @@ extension DqliteQueryable {
 
     func numbers() async throws -> [Int] {
         try await self.values("SELECT n FROM t ORDER BY n", as: Int.self).collect()
+    }
+}
+
+extension DqliteRow {
+    /// The names, types, and values of the cells.
+    var text: String {
+        self.map { cell in
+            let value = (try? cell.decode(Int.self)).map(String.init) ?? cell.bytes.map { String(buffer: $0) }
+            return "\(cell.columnName) \(cell.dataType) \(value?.prefix(80) ?? "")"
+        }.joined(separator: ", ")
     }
 }
 

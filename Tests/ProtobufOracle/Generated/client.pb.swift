@@ -118,6 +118,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case turns // = 8
   case sessionState // = 9
   case transparentBatches // = 10
+  case followerReads // = 11
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -137,6 +138,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 8: self = .turns
     case 9: self = .sessionState
     case 10: self = .transparentBatches
+    case 11: self = .followerReads
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -154,6 +156,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .turns: return 8
     case .sessionState: return 9
     case .transparentBatches: return 10
+    case .followerReads: return 11
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -171,6 +174,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .turns,
     .sessionState,
     .transparentBatches,
+    .followerReads,
   ]
 
 }
@@ -1696,7 +1700,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0\u{1}FEATURE_TRANSPARENT_BATCHES\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0\u{1}FEATURE_TRANSPARENT_BATCHES\0\u{1}FEATURE_FOLLOWER_READS\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {

@@ -256,6 +256,10 @@ public nonisolated struct Dqlite_ReadIndexRequest: Sendable {
 
   public var context: UInt64 = 0
 
+  public var term: UInt64 = 0
+
+  public var lastIndex: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -269,6 +273,10 @@ public nonisolated struct Dqlite_ReadIndexResult: Sendable {
   public var context: UInt64 = 0
 
   public var index: UInt64 = 0
+
+  public var term: UInt64 = 0
+
+  public var environment: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -945,7 +953,7 @@ nonisolated extension Dqlite_MessagePart: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Dqlite_ReadIndexRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ReadIndexRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}context\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}context\0\u{1}term\0\u{3}last_index\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -954,6 +962,8 @@ nonisolated extension Dqlite_ReadIndexRequest: SwiftProtobuf.Message, SwiftProto
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.context) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.term) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.lastIndex) }()
       default: break
       }
     }
@@ -963,11 +973,19 @@ nonisolated extension Dqlite_ReadIndexRequest: SwiftProtobuf.Message, SwiftProto
     if self.context != 0 {
       try visitor.visitSingularUInt64Field(value: self.context, fieldNumber: 1)
     }
+    if self.term != 0 {
+      try visitor.visitSingularUInt64Field(value: self.term, fieldNumber: 2)
+    }
+    if self.lastIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lastIndex, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ReadIndexRequest, rhs: Dqlite_ReadIndexRequest) -> Bool {
     if lhs.context != rhs.context {return false}
+    if lhs.term != rhs.term {return false}
+    if lhs.lastIndex != rhs.lastIndex {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -975,7 +993,7 @@ nonisolated extension Dqlite_ReadIndexRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_ReadIndexResult: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ReadIndexResult"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}context\0\u{1}index\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}context\0\u{1}index\0\u{1}term\0\u{1}environment\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -985,6 +1003,8 @@ nonisolated extension Dqlite_ReadIndexResult: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.context) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.term) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.environment) }()
       default: break
       }
     }
@@ -997,12 +1017,20 @@ nonisolated extension Dqlite_ReadIndexResult: SwiftProtobuf.Message, SwiftProtob
     if self.index != 0 {
       try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 2)
     }
+    if self.term != 0 {
+      try visitor.visitSingularUInt64Field(value: self.term, fieldNumber: 3)
+    }
+    if self.environment != 0 {
+      try visitor.visitSingularUInt64Field(value: self.environment, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_ReadIndexResult, rhs: Dqlite_ReadIndexResult) -> Bool {
     if lhs.context != rhs.context {return false}
     if lhs.index != rhs.index {return false}
+    if lhs.term != rhs.term {return false}
+    if lhs.environment != rhs.environment {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -185,7 +185,11 @@ typedef enum _Dqlite__Feature {
    * In an open transaction, a batch of up to 1 MiB reaches no limit of size or time that its statements would not reach
    * one by one. ResumeSessionRequest works there too, so a client can undo the counts of a batch that has failed.
    */
-  DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES = 10
+  DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES = 10,
+  /*
+   * The node knows READ_CONSISTENCY_ANY_NODE. As the leader, its reads see everything that a follower has shown.
+   */
+  DQLITE__FEATURE__FEATURE_FOLLOWER_READS = 11
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 

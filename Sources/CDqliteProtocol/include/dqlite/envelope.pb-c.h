@@ -39,15 +39,20 @@ typedef enum _Dqlite__ReadConsistency {
    */
   DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_LINEARIZABLE = 1,
   /*
-   * The read sees what the leader has committed. The leader does not check whether another node has replaced it, so the
-   * data may be out of date.
+   * The same as READ_CONSISTENCY_LINEARIZABLE.
    */
   DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_LEADER = 2,
   /*
    * The read sees the data of the node that receives the request, which can be any node of the cluster. The data is at
    * most `maximum_staleness_ms` old.
    */
-  DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE = 3
+  DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_STALE = 3,
+  /*
+   * The read is linearizable, and a follower can serve it too. A follower fails with "not leader" if it would have to
+   * wait for more than a few round trips, or if its result could differ from the leader's. This value requires
+   * FEATURE_FOLLOWER_READS.
+   */
+  DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_ANY_NODE = 4
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__READ_CONSISTENCY)
 } Dqlite__ReadConsistency;
 
@@ -174,7 +179,8 @@ struct  Dqlite__Request
   protobuf_c_boolean wants_commit_index;
   /*
    * The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-   * READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
+   * READ_CONSISTENCY_STALE or READ_CONSISTENCY_ANY_NODE, and FEATURE_LOCAL_READS. The node checks the age of its data
+   * only when it opens the snapshot.
    */
   protobuf_c_boolean holds_snapshot;
   /*
@@ -195,6 +201,11 @@ struct  Dqlite__Request
    * With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
    */
   protobuf_c_boolean wants_session_state;
+  /*
+   * With `holds_snapshot`: the node need not record which pages the snapshot reads, because no AwaitChangeRequest will
+   * follow. If one does, it ends at once.
+   */
+  protobuf_c_boolean awaits_no_change;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -251,7 +262,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

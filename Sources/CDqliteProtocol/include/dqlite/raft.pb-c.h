@@ -264,7 +264,7 @@ struct  Dqlite__TimeoutNow
  * Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
  * message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
  * the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark
- * of a RequestVote or a RequestVoteResult contains only `flags` and the fields after it.
+ * of any other message contains only `flags` and the fields after it.
  */
 struct  Dqlite__RoundMark
 {
@@ -353,13 +353,23 @@ struct  Dqlite__ReadIndexRequest
 {
   ProtobufCMessage base;
   /*
-   * Number that identifies the request. The response repeats it.
+   * Number that identifies the request. The response repeats it. If its highest bit is set, the leader must not answer
+   * from its lease, unless it has been told to trust its clock.
    */
   uint64_t context;
+  /*
+   * The sender's term, or zero. If it is the leader's term, and the two nodes are a majority of the voters, the leader
+   * needs no round of heartbeats.
+   */
+  uint64_t term;
+  /*
+   * Index of the last entry in the sender's log.
+   */
+  uint64_t last_index;
 };
 #define DQLITE__READ_INDEX_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__read_index_request__descriptor) \
-    , 0 }
+    , 0, 0, 0 }
 
 
 /*
@@ -376,10 +386,20 @@ struct  Dqlite__ReadIndexResult
    * Index that the follower must apply before the read. Zero if the receiver of the request is not the leader.
    */
   uint64_t index;
+  /*
+   * The `term` of the request if the leader has counted the request instead of running a round. Otherwise, zero.
+   */
+  uint64_t term;
+  /*
+   * A digest of everything but the data that decides the leader's results: its time zone, its SQLite, and its functions,
+   * collations, and modules. A follower serves READ_CONSISTENCY_ANY_NODE only if it has the same digest. It is zero if
+   * the leader does not wait for its own commit index before it reads.
+   */
+  uint64_t environment;
 };
 #define DQLITE__READ_INDEX_RESULT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__read_index_result__descriptor) \
-    , 0, 0 }
+    , 0, 0, 0, 0 }
 
 
 /*

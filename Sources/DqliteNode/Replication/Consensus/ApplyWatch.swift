@@ -9,7 +9,7 @@ struct ApplyWatch {
     /// longer, because the cause may be a hanging disk, but may also be just a large transaction.
     private static let limitWithoutObstacle = Duration.seconds(10)
     /// The age and the number of unapplied entries above which a node is behind. `dqlite status` uses the same number.
-    private static let backlog: (age: Duration, count: UInt64) = (.seconds(1), 1000)
+    static let backlog: (age: Duration, count: UInt64) = (.seconds(1), 1000)
 
     /// How long the node has been behind, or zero if it is not. As the leader, it would let its clients wait.
     private(set) var timeBehind: Duration = .zero

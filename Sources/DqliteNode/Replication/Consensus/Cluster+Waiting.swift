@@ -20,7 +20,9 @@ extension Cluster {
         let end = ContinuousClock.now + limit
         try await Backoff(longest: .milliseconds(200)).retry {
             let outcome = Watchers<Result<Bool, EngineError>?>(nil)
-            self.confirmFreshness(within: bound) { result in outcome.change { $0 = result.map { true } } }
+            self.confirm(FreshnessDemand(within: bound).including(self.unappliedCommit)) { result in
+                outcome.change { $0 = result.map { true } }
+            }
             // A node that stops does not respond at all.
             try await outcome.wait(until: { $0 != nil }, atMost: end - .now)
             guard case .failure(let error) = outcome.current ?? .failure(.noFreshness) else { return true }

@@ -35,15 +35,13 @@ protocol Cluster: Sendable {
     var newestIndex: NewestIndex { get }
     /// Starts a change. `completion` is called on any thread.
     func change(_ change: ClusterChange, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
-    /// Checks that the data of this node is at most `bound` old, and waits for missing entries if necessary.
-    /// `completion` is called on any thread.
-    func confirmFreshness(within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
-    /// The same for a read that must also see an entry, unless its index is zero.
-    func confirmFreshness(
-        within bound: Duration, including minimum: LogIndex,
-        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
+    /// See ``Replicator/unappliedCommit``.
+    var unappliedCommit: LogIndex? { get }
+    /// Checks that the data of this node meets a demand, and waits for missing entries if necessary. `completion` is
+    /// called on any thread.
+    func confirm(_ demand: FreshnessDemand, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     /// Returns `true` if that check would succeed without waiting.
-    func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool
+    func meets(_ demand: FreshnessDemand) -> Bool
 }
 
 extension Configuration.Role {

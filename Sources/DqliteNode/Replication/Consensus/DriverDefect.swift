@@ -3,5 +3,6 @@
     package enum DriverDefect: String, Sendable {
         case durableWhenAccepted, checkpointBeyondDurable, releasesTooMuch, leaseBeforeApplied, leaseJudgedAtTick
         case overlayOutlivesTerm, overlayBeforeOwnEntry, snapshotWithoutIntent
+        case joinsSentRequest, followerIgnoresIndex, leaderIgnoresIndex
     }
 #endif

@@ -2,16 +2,21 @@ import DqliteEngine
 package import DqliteRaft
 import Synchronization
 
-/// The term and the lease of a leader, which any thread can read without a lock.
+/// The term, the lease, and the commit index of a leader, which any thread can read without a lock.
 ///
-/// Call ``publish(_:)`` before sending any message, because some messages let another node become the leader.
+/// Call ``publish(_:)`` before sending any message, because some messages let another node become the leader, or show
+/// a commit to its clients.
 package final class PublishedLease: Sendable {
     private let leadingTerm = Atomic<UInt64>(0)
     /// The end of the lease, in nanoseconds of the monotonic clock.
     private let end = Atomic<Int64>(.min)
     private let isTooWeak = Atomic<Bool>(true)
+    private let commit = Atomic<UInt64>(0)
 
     package init() {}
+
+    /// The newest commit index that this node can have told another one as the leader. It outlasts the leadership.
+    var announcedCommit: LogIndex { LogIndex(self.commit.load(ordering: .acquiring)) }
 
     /// The term in which this node is the leader, or `nil` if it is not.
     package var term: Term? {
@@ -28,6 +33,13 @@ package final class PublishedLease: Sendable {
     package var needsRounds: Bool { self.isTooWeak.load(ordering: .acquiring) }
 
     package func publish(_ core: borrowing RaftCore) {
+        // Check the configuration only if necessary, because this runs for each message.
+        let (id, leads): (NodeID, Bool) = (core.raft.id, core.leadingTerm != nil)
+        if core.raft.commitIndex > self.announcedCommit, leads || self.term != nil,
+            core.raft.configuration.servers.contains(where: { $0.id != id })
+        {
+            self.commit.store(core.raft.commitIndex.rawValue, ordering: .releasing)
+        }
         self.isTooWeak.store(core.raft.needsRounds, ordering: .releasing)
         self.leadingTerm.store(core.leadingTerm?.rawValue ?? 0, ordering: .releasing)
         self.end.store(core.raft.leaseEnd?.nanoseconds ?? .min, ordering: .releasing)

@@ -3,7 +3,7 @@ package import DqliteLog
 import DqliteProtocol
 package import DqliteRaft
 
-/// Reads, configuration changes, leadership transfers, and the reasons for rejecting proposals.
+/// Configuration changes, leadership transfers, and the reasons for rejecting proposals.
 extension RaftCore {
     /// Returns the reason for rejecting a proposal after the log could not preallocate `size` bytes. If the disk is
     /// full, also removes old entries and transfers leadership.
@@ -24,28 +24,6 @@ extension RaftCore {
         self.lastTransferBecauseFull = now
         guard let successor = self.raft.successor(withSpace: self.settings.fullSpace) else { return }
         try? self.raft.transferLeadership(to: successor)
-    }
-
-    mutating func read(_ completion: @escaping @Sendable (LogIndex?) -> Void) {
-        self.lastRead += 1
-        do throws(RaftError) {
-            try self.raft.readIndex(self.lastRead)
-            self.reads[self.lastRead] = completion
-        } catch {
-            self.actions.done.append { completion(nil) }
-        }
-    }
-
-    mutating func read(
-        for node: NodeID, isLinearizable: Bool, now: MonotonicInstant,
-        _ completion: @escaping @Sendable (LogIndex?) -> Void
-    ) {
-        self.raft.noteReaders(of: node)
-        if isLinearizable, self.raft.needsRounds { return self.read(completion) }
-        let index = self.raft.commitIndex
-        // The readers wait until they have applied this index.
-        guard self.raft.holdsLease(at: now, applied: index) else { return self.read(completion) }
-        self.actions.done.append { completion(index) }
     }
 
     mutating func begin(_ change: ConfigurationChange, _ done: @escaping Done) {

@@ -18,6 +18,8 @@ extension RaftCore {
         package var maximumBatchSize = 32 << 20
         /// Whether the node checks the permissions of clients.
         var hasPermissions = false
+        /// See ``Definitions/environment``.
+        package var environment: UInt64 = 1
 
         package init(raft: RaftSettings, commitTimeout: Duration) {
             self.raft = raft

@@ -37,8 +37,7 @@ package struct RaftCore: Sendable {
         case endTerm(Term)
         /// Requests a read index. The closure receives `nil` if this node is not the leader.
         case read(@Sendable (LogIndex?) -> Void)
-        /// The same for the readers of a member, which may be this node. The lease may save the round of heartbeats.
-        case readers(of: NodeID, isLinearizable: Bool, @Sendable (LogIndex?) -> Void)
+        case readIndex(ReadEvent)
         case change(ClusterChange, Done)
         /// Creates a cluster, if the node has no entries.
         case form(Configuration)
@@ -82,6 +81,7 @@ package struct RaftCore: Sendable {
     /// Actions that may be performed in any order, even after other threads have changed the ``RaftCore``.
     package struct Actions {
         package var done: [@Sendable () -> Void] = []
+        var reads: [ReadAction] = []
         package var view: ClusterView?
         /// The engine must finish its transactions, which get this time. Report the result with ``Event/quiesced(_:)``.
         package var pausesWrites: Duration?
@@ -140,7 +140,7 @@ package struct RaftCore: Sendable {
     var throttle = LagThrottle()
     /// The size of the proposals since the last write to the log, in bytes. The log has preallocated space for them.
     var preparedSize = 0
-    var reads: [UInt64: @Sendable (LogIndex?) -> Void] = [:]
+    var reads: [UInt64: Reader] = [:]
     var lastRead: UInt64 = 0
     /// A configuration change that is not committed yet. Its index is `nil` while a member catches up before its
     /// promotion.
@@ -230,9 +230,8 @@ package struct RaftCore: Sendable {
             self.mayTruncate = true
         case .diskIsFull: self.truncateBecauseFull()
         case .endTerm(let term): self.end(term)
-        case .read(let completion): self.read(completion)
-        case .readers(let node, let isLinearizable, let completion):
-            self.read(for: node, isLinearizable: isLinearizable, now: now, completion)
+        case .read(let completion): self.beginRound(for: .own(completion))
+        case .readIndex(let event): self.handle(event, now: now)
         case .change(.member(let change), let done): self.begin(change, done)
         case .change(.transfer(let target, let grace), let done): self.beginTransfer(to: target, grace: grace, done)
         case .form(let configuration): self.raft.form(configuration)
@@ -269,7 +268,7 @@ package struct RaftCore: Sendable {
         guard !self.hasFailed, !self.storage.isStalled else { return false }
         return switch event {
         case .message(let message, let sender): self.raft.isPlain(message, from: sender)
-        case .persisted, .read: self.raft.isUpToDateInMemory
+        case .persisted, .read, .readIndex: self.raft.isUpToDateInMemory
         default: false
         }
     }
@@ -298,8 +297,8 @@ package struct RaftCore: Sendable {
         if let write = ready.write { self.add(write) }
         for entry in ready.committedEntries { self.committed(entry, &work, now: now) }
         for state in ready.readStates {
-            guard let read = self.reads.removeValue(forKey: state.context) else { continue }
-            self.actions.done.append { read(state.index) }
+            guard let reader = self.reads.removeValue(forKey: state.context) else { continue }
+            self.endRound(for: reader, index: state.index)
         }
         self.actions.snapshotsNeeded += ready.snapshotsNeeded
         if let snapshot = ready.snapshot { self.offers.wanted = snapshot }

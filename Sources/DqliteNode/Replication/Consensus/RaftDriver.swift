@@ -38,7 +38,7 @@ package final class RaftDriver: Replicator {
     package let applier: Applier
     private let settings: RaftCore.Settings
     let delegate: Delegate
-    private let transport: any RaftTransport
+    let transport: any RaftTransport
     let logger: Logger
     /// The clock of a simulation, or `nil` for that of the system.
     private let clock: (@Sendable () -> MonotonicInstant)?
@@ -46,8 +46,8 @@ package final class RaftDriver: Replicator {
     private let inbox: DriverInbox
     private let threads = ThreadOwner()
     private let published: Mutex<ClusterView>
-    private let lease = PublishedLease()
-    private let rounds: SharedRounds
+    let lease = PublishedLease()
+    let rounds: SharedRounds
     /// See ``RaftStorage/durableLimit``.
     private let durableLimit = Atomic<UInt64>(RaftStorage.noLimit.rawValue)
     /// The time at which the driver's thread wakes up, in nanoseconds of the monotonic clock. While the thread is
@@ -87,7 +87,11 @@ package final class RaftDriver: Replicator {
         let inbox = DriverInbox()
         self.inbox = inbox
         var randomness = randomness
-        let freshness = Freshness(transport: transport, clock: clock ?? { .now }, firstContext: randomness.next() >> 1)
+        let owner = WeakDriver()
+        let freshness = Freshness(
+            transport: transport, environment: settings.environment, clock: clock ?? { .now },
+            firstContext: randomness.next() >> 1
+        ) { leader, context in owner.driver?.handle(.ask(leader, context: context)) }
         self.freshness = freshness
         let now = clock?() ?? .now
         let raft = Raft(
@@ -105,8 +109,11 @@ package final class RaftDriver: Replicator {
         settings.deletionReserve = log.deletionReserve
         self.core = Mutex(RaftCore(raft: raft, settings: settings, now: now))
         self.published = Mutex(ClusterView())
+        owner.driver = self
         #if PlantedDefects
-            self.core.withLock { $0.raft.defects = PlantedDefect.current?.ofRaft ?? [] }
+            if let defect = PlantedDefect.current {
+                self.plant(DriverDefect(rawValue: defect.rawValue), inRaft: defect.ofRaft)
+            }
         #endif
     }
 
@@ -114,6 +121,7 @@ package final class RaftDriver: Replicator {
         package func plant(_ defect: DriverDefect?, inRaft defects: RaftDefects) {
             self.planted.withLock { $0.defect = defect }
             self.core.withLock { $0.raft.defects = defects }
+            self.freshness.joinsSentRequests.store(defect == .joinsSentRequest, ordering: .relaxed)
         }
 
         var defect: DriverDefect? { self.planted.withLock { $0.defect } }
@@ -166,16 +174,17 @@ package final class RaftDriver: Replicator {
     package func received(_ message: PeerMessage, from node: NodeID) {
         switch message {
         case .raft(let message): self.append(.message(message, from: node))
-        case .readIndex(.request(let context)):
-            self.append(
-                .readers(of: node, isLinearizable: Freshness.isLinearizable(context)) { [transport] in
-                    transport.send(.result(context: context, index: $0), to: node)
-                })
-        case .readIndex(.result(let context, let index)):
-            self.freshness.received(index, for: context)
-            self.freshness.applied(through: self.applier.applied)
+        case .readIndex(let message): self.handle(.received(message, from: node))
         case .part, .round: break
         }
+    }
+
+    private func handle(_ event: RaftCore.ReadEvent) {
+        let now: MonotonicInstant = self.now
+        if case let action?? = self.core.withLockIfAvailable({ $0.shortcut(event, now: now) }) {
+            return self.perform(action)
+        }
+        self.append(.readIndex(event))
     }
 
     private func handleImmediately(_ event: RaftCore.Event) -> Bool {
@@ -270,7 +279,7 @@ package final class RaftDriver: Replicator {
                     self.applier.leadEarly(in: term)
                 }
             #endif
-            // Do this before sending the messages, because some of them let another node become the leader.
+            // Do this before sending the messages; see `PublishedLease`.
             self.lease.publish(core)
             if let configuration = work.configuration { self.transport.update(configuration) }
             if !work.messages.isEmpty { self.transport.send(work.messages) }
@@ -341,6 +350,7 @@ package final class RaftDriver: Replicator {
             }
         }
         for done in actions.done { done() }
+        for action in actions.reads { self.perform(action) }
         for node in actions.greetings { self.transport.greet(node) }
         for node in actions.snapshotsNeeded { self.delegate.snapshotNeeded(node) }
         for stream in actions.droppedStreams { self.delegate.streamDropped(stream) }
@@ -469,17 +479,6 @@ package final class RaftDriver: Replicator {
         #endif
         return self.isServing && self.lease.isValid(at: self.now)
     }
-
-    package var needsRounds: Bool { self.lease.needsRounds }
-
-    package func confirmLeadership(_ completion: @escaping @Sendable (Bool) -> Void) {
-        self.rounds.confirm(completion) { [weak self] done in
-            self?.append(.read { [weak self] index in done(index != nil && self?.isServing ?? false) })
-        }
-    }
-
-    /// Returns `true` if the lease shows that the data is at most `bound` old. Zero asks for a linearizable read.
-    private func holdsLease(for bound: Duration) -> Bool { self.holdsLease && (bound > .zero || !self.needsRounds) }
 }
 
 extension RaftDriver: Cluster {
@@ -496,51 +495,6 @@ extension RaftDriver: Cluster {
     var appliedIndex: LogIndex { self.applier.applied }
 
     var newestIndex: NewestIndex { self.applier.newest }
-
-    func isFresh(within bound: Duration, including minimum: LogIndex) -> Bool {
-        guard self.applier.applied >= minimum, !self.awaitsComparison.load(ordering: .relaxed) else { return false }
-        return self.holdsLease(for: bound) || self.freshness.isFresh(within: bound, leader: self.leaderToAsk)
-    }
-
-    func confirmFreshness(
-        within bound: Duration, including minimum: LogIndex,
-        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
-    ) {
-        if self.isFresh(within: bound, including: minimum) { return completion(.success(())) }
-        if minimum == .zero { return self.confirmFreshness(within: bound, completion: completion) }
-        if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
-        guard self.isServing else {
-            // A new read index includes every entry that a client can know.
-            if bound == .zero { return self.confirmFreshness(within: bound, completion: completion) }
-            self.freshness.wait(for: minimum, within: bound, leader: self.leaderToAsk, done: completion)
-            return self.freshness.applied(through: self.applier.applied)
-        }
-        // A follower can apply an entry before the leader does.
-        self.append(
-            .readers(of: self.id, isLinearizable: bound == .zero) { [freshness, applier] index in
-                guard let index else { return completion(.failure(.notLeader)) }
-                freshness.wait(for: min(minimum, index), within: nil, leader: nil, done: completion)
-                freshness.applied(through: applier.applied)
-            })
-    }
-
-    package func confirmFreshness(
-        within bound: Duration, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
-    ) {
-        if self.awaitsComparison.load(ordering: .relaxed) { return completion(.failure(.noFreshness)) }
-        if self.isServing {
-            if self.holdsLease(for: bound) { return completion(.success(())) }
-            return self.confirmLeadership { completion($0 ? .success(()) : .failure(.notLeader)) }
-        }
-        self.freshness.confirm(within: bound, leader: self.leaderToAsk, done: completion)
-    }
-
-    /// The node to ask for a read index, or `nil` if there is none. A leader that does not serve clients yet cannot ask
-    /// itself.
-    private var leaderToAsk: NodeID? {
-        let leader = self.view.leader
-        return leader == self.id ? nil : leader
-    }
 
     func change(_ change: ClusterChange, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void) {
         self.append(.change(change, completion))
@@ -561,8 +515,15 @@ extension RaftCore.Event {
     /// thread that reports it may hold the driver's lock.
     fileprivate var mayBePrompt: Bool {
         switch self {
-        case .message(.appendEntries, _), .message(.appendEntriesResult, _), .persisted, .read: true
+        case .message(.appendEntries, _), .message(.appendEntriesResult, _), .persisted, .read, .readIndex: true
         default: false
         }
     }
+}
+
+/// Lets a closure refer to a driver that is created after the closure.
+///
+/// @unchecked: `driver` is set before any other thread can use the closure.
+private final class WeakDriver: @unchecked Sendable {
+    weak var driver: RaftDriver?
 }

@@ -14,20 +14,23 @@ package protocol RaftTransport: Sendable {
     func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void)
     /// Runs a closure on the thread that sends the messages, after the events that this thread has already received.
     func onSendingThread(_ body: @escaping @Sendable () -> Void)
+    /// Runs a closure on that thread after a delay. A transport without timers never does, so only speed may depend on
+    /// it.
+    func onSendingThread(after delay: Duration, _ body: @escaping @Sendable () -> Void)
 }
 
 extension RaftTransport {
     package func failure(of node: NodeID) -> String? { nil }
     package func whenUnreachable(_ body: @escaping @Sendable (NodeID) -> Void) {}
     package func onSendingThread(_ body: @escaping @Sendable () -> Void) { body() }
+    package func onSendingThread(after delay: Duration, _ body: @escaping @Sendable () -> Void) {}
 
     /// Opens the connections to and from a node. Its response is ignored, because no pending request has the context 0.
-    func greet(_ node: NodeID) { self.send(.request(context: 0), to: node) }
+    func greet(_ node: NodeID) { self.send(.request(ReadRequest(context: 0)), to: node) }
 }
 
 /// A follower's request for a read index, or the leader's response.
 package enum ReadIndexMessage: Hashable, Sendable {
-    case request(context: UInt64)
-    /// The index is `nil` if the node is not the leader.
-    case result(context: UInt64, index: LogIndex?)
+    case request(ReadRequest)
+    case result(ReadResult)
 }

@@ -10,13 +10,13 @@ final class SharedRounds: Sendable {
     typealias Begin = @Sendable (@escaping Done) -> Void
 
     private struct State {
-        /// The reads of the round that is running.
-        var running: [Done] = []
-        /// The reads for the next round.
-        var waiting: [Done] = []
-        /// Whether a round is scheduled or running.
-        var isBusy = false
+        var queue = RoundQueue<Done>()
+        /// The reads of the rounds in flight, oldest first.
+        var running: [(number: UInt64, reads: [Done])] = []
+        var lastNumber: UInt64 = 0
         var isStopped = false
+
+        mutating func schedules() -> Bool { self.queue.schedules(inFlight: self.running.count) }
     }
 
     private let limit: Int
@@ -31,33 +31,35 @@ final class SharedRounds: Sendable {
 
     /// Calls `done` with the result of a round that begins after this call.
     func confirm(_ done: @escaping Done, beginRound: @escaping Begin) {
-        let wasBusy: Bool? = self.state.withLock { state in
-            guard !state.isStopped, state.waiting.count < self.limit else { return nil }
-            state.waiting.append(done)
-            return exchange(&state.isBusy, with: true)
+        let schedules: Bool? = self.state.withLock { state in
+            guard !state.isStopped, state.queue.waiting.count < self.limit else { return nil }
+            state.queue.waiting.append(done)
+            return state.schedules()
         }
-        guard let wasBusy else { return done(false) }
-        if !wasBusy { self.schedule(beginRound) }
+        guard let schedules else { return done(false) }
+        if schedules { self.schedule(beginRound) }
     }
 
     /// Fails all reads from now on, because a driver that has stopped ends no round.
     func stop() {
         let old: State = self.state.withLock { exchange(&$0, with: State(isStopped: true)) }
-        for done in old.running + old.waiting { done(false) }
+        for done in old.running.flatMap(\.reads) + old.queue.waiting { done(false) }
     }
 
-    /// Begins the next round on the thread that sends its heartbeats. They could not leave earlier anyway, and the
-    /// reads that arrive until then share the round.
     private func schedule(_ beginRound: @escaping Begin) {
         self.transport.onSendingThread {
-            self.state.withLock { swap(&$0.running, &$0.waiting) }
+            let number: UInt64 = self.state.withLock { state in
+                state.lastNumber += 1
+                state.running.append((state.lastNumber, state.queue.begin()))
+                return state.lastNumber
+            }
             beginRound { isConfirmed in
-                let (reads, hasNext): ([Done], Bool) = self.state.withLock { state in
-                    state.isBusy = !state.waiting.isEmpty
-                    return (exchange(&state.running, with: []), state.isBusy)
+                let (reads, schedules): ([Done], Bool) = self.state.withLock { state in
+                    let position: Int? = state.running.firstIndex { $0.number == number }
+                    return (position.map { state.running.remove(at: $0).reads } ?? [], state.schedules())
                 }
                 for done in reads { done(isConfirmed) }
-                if hasNext { self.schedule(beginRound) }
+                if schedules { self.schedule(beginRound) }
             }
         }
     }

@@ -143,14 +143,17 @@ package final class Greeter: Sendable {
     /// - Throws: The reason to close the connection, so that the sender greets again.
     func accepts(_ message: PeerMessage, from other: PeerHello) throws(PeerError) -> Bool {
         let (newest, confirmed) = self.state.withLock { ($0.newest, $0.confirmed) }
-        switch message {
-        case .raft(.requestVoteResult), .raft(.appendEntriesResult):
-            if let address = newest.successor(of: other) { throw .leftBehind(movedTo: address) }
-            return newest[NodeID(self.node.id)]?.hasLeft(self.node.directory, with: self.node.moves) != true
-        default:
-            if let address = confirmed?.successor(of: other) { throw .leftBehind(movedTo: address) }
-            return true
+        let countsForMajority: Bool =
+            switch message {
+            case .raft(.requestVoteResult), .raft(.appendEntriesResult): true
+            case .readIndex(.request(let request)): request.term != .zero
+            default: false
+            }
+        if let address = (countsForMajority ? newest : confirmed)?.successor(of: other) {
+            throw .leftBehind(movedTo: address)
         }
+        return !countsForMajority
+            || newest[NodeID(self.node.id)]?.hasLeft(self.node.directory, with: self.node.moves) != true
     }
 
     /// Sets the checksum of the node's current list of members.

@@ -186,6 +186,13 @@ final class PeerHandler: ChannelInboundHandler, RemovableChannelHandler {
             result.directory = self.directory
             result.report = self.mark.report
             return .raft(.requestVoteResult(result))
+        case .readIndex(.request(var request)):
+            request.directory = self.directory
+            request.report = self.mark.report
+            return .readIndex(.request(request))
+        case .readIndex(.result(var result)):
+            result.report = self.mark.report
+            return .readIndex(.result(result))
         default: return message
         }
     }

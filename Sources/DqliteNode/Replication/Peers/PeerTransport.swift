@@ -100,6 +100,10 @@ package final class PeerTransport: RaftTransport {
 
     package func onSendingThread(_ body: @escaping @Sendable () -> Void) { self.group.next().execute(body) }
 
+    package func onSendingThread(after delay: Duration, _ body: @escaping @Sendable () -> Void) {
+        self.group.next().scheduleTask(in: TimeAmount(delay), body)
+    }
+
     package func update(_ configuration: Configuration) {
         self.greeter.update(configuration)
         self.state.withLock { state in

@@ -114,12 +114,28 @@ enum RaftCodec {
         }
     }
 
+    /// Returns the frame of a message, after that of its report if it has one.
     static func frame(_ message: ReadIndexMessage, allocator: ByteBufferAllocator) -> ByteBuffer? {
+        var mark = RoundMark()
+        let frame: ByteBuffer?
         switch message {
-        case .request(let context): Self.frame(ReadIndexRequest(context: context), allocator)
-        case .result(let context, let index):
-            Self.frame(ReadIndexResult(context: context, index: index?.rawValue ?? 0), allocator)
+        case .request(let request):
+            mark.report = request.report
+            frame = Self.frame(
+                ReadIndexRequest(
+                    context: request.context, term: request.term.rawValue, lastIndex: request.lastIndex.rawValue),
+                allocator)
+        case .result(let result):
+            mark.report = result.report
+            frame = Self.frame(
+                ReadIndexResult(
+                    context: result.context, index: result.index?.rawValue ?? 0, term: result.term.rawValue,
+                    environment: result.environment), allocator)
         }
+        guard let frame, mark != RoundMark(), var both = Self.frame(mark, allocator) else { return frame }
+        // If a link dropped only the mark, the receiver would miss the sightings.
+        both.writeImmutableBuffer(frame)
+        return both
     }
 
     /// Splits a frame into parts, and returns a frame for each part.
@@ -261,11 +277,18 @@ enum RaftCodec {
         case Code.messagePart: return .part(try frame.dqliteMessage())
         case Code.readIndexRequest:
             let request: ReadIndexRequest = try frame.dqliteMessage()
-            return .readIndex(.request(context: request.context))
+            return .readIndex(
+                .request(
+                    ReadRequest(
+                        context: request.context, term: Term(request.term), lastIndex: LogIndex(request.lastIndex))))
         case Code.readIndexResult:
             let result: ReadIndexResult = try frame.dqliteMessage()
             let index = result.index == 0 ? nil : LogIndex(result.index)
-            return .readIndex(.result(context: result.context, index: index))
+            return .readIndex(
+                .result(
+                    ReadResult(
+                        context: result.context, index: index, term: Term(result.term),
+                        environment: result.environment)))
         default: throw Self.error(.invalidValue)
         }
     }

@@ -87,15 +87,15 @@ final class NodeState: Sendable {
     func confirmFreshness(
         for context: RequestContext, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
     ) {
-        let (bound, minimum) = (context.staleness ?? .zero, context.minimumIndex)
-        if self.cluster.isFresh(within: bound, including: minimum) { return completion(.success(())) }
-        self.cluster.confirmFreshness(within: bound, including: minimum) { result in
+        let demand: FreshnessDemand = FreshnessDemand(context).including(self.cluster.unappliedCommit)
+        if self.cluster.meets(demand) { return completion(.success(())) }
+        self.cluster.confirm(demand) { result in
             NIOThreadPool.singleton.submit { _ in completion(result) }
         }
     }
 
     /// See ``Caller/followCommits()``. The request for a read index has that effect for two seconds.
-    func followCommits() { self.cluster.confirmFreshness(within: .seconds(1)) { _ in } }
+    func followCommits() { self.cluster.confirm(FreshnessDemand(within: .seconds(1))) { _ in } }
 
     /// Copies a database for a dump. `completion` is called on any thread. It must keep the permit until the client has
     /// received the copy.

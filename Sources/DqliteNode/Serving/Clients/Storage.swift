@@ -13,6 +13,8 @@ protocol Storage: Sendable {
     func delete(database: String, completion: @escaping @Sendable (Result<Void, EngineError>) -> Void)
     func databaseNames() throws(EngineError) -> [String]
     func hasDatabase(_ name: String) throws(EngineError) -> Bool
+    /// See ``Engine/unappliedCommit(of:)``.
+    func unappliedCommit(of database: String) -> LogIndex?
     func beginWriteSession() -> UInt64?
     /// Whether a batch can reach a limit that its statements would not reach one by one in the same transaction.
     var limitsBatchesSooner: Bool { get }
@@ -20,6 +22,11 @@ protocol Storage: Sendable {
     func costs(_ request: ListCostsRequest) throws(EngineError) -> ListCostsResponse
     /// See ``Engine/endSession(_:completion:)``.
     func endSession(_ number: UInt64, completion: @escaping @Sendable () -> Void) -> SessionReport?
+}
+
+extension Storage {
+    /// A storage without a cluster applies each commit at once.
+    func unappliedCommit(of _: String) -> LogIndex? { nil }
 }
 
 /// A session of the engine. See ``EngineSession``.
@@ -32,6 +39,11 @@ package protocol StorageSession: AnyObject, Sendable {
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
         write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool
+    var hasOpenSnapshot: Bool { get }
+    func openSnapshot() -> Bool
+    func readSnapshot<Read: ImmediateRead>(_ read: Read) -> AnyObject? where Read.Rows == AnyObject
+    func closeUnused()
+    var unappliedCommit: LogIndex? { get }
     var termToConfirm: Term? { get }
     func confirmRead(in term: Term, completion: @escaping @Sendable (EngineError?) -> Void)
     /// Whether the session accepts no more requests, because its engine was closed.
@@ -55,7 +67,14 @@ extension StorageSession {
     package var isEnded: Bool { false }
     package func identify(as _: SessionClient) {}
 
+    /// Requests can do all of this too.
+    package var hasOpenSnapshot: Bool { false }
+    package func openSnapshot() -> Bool { false }
+    package func readSnapshot<Read: ImmediateRead>(_: Read) -> AnyObject? where Read.Rows == AnyObject { nil }
+    package func closeUnused() { self.close {} }
+
     /// A storage without a cluster needs no rounds of heartbeats.
+    package var unappliedCommit: LogIndex? { nil }
     package var termToConfirm: Term? { nil }
     package func confirmRead(in _: Term, completion: @escaping @Sendable (EngineError?) -> Void) { completion(nil) }
 
@@ -120,6 +139,8 @@ struct EngineStorage: Storage {
         guard let engine = self.slot.engine else { throw .isReceiving }
         return try engine.hasDatabase(name)
     }
+
+    func unappliedCommit(of database: String) -> LogIndex? { self.slot.engine?.unappliedCommit(of: database) }
 
     func beginWriteSession() -> UInt64? { self.slot.engine?.beginWriteSession() }
 

@@ -26,6 +26,22 @@ package struct Caller: Sendable {
     /// Makes the leader tell this node of each commit at once, as it does for a node with local reads.
     package func followCommits() { self.node.followCommits() }
 
+    /// Returns `true` if this node's data is known to be recent enough for a read of a database that begins now.
+    package func meets(_ demand: FreshnessDemand, in database: String) -> Bool {
+        self.node.cluster.meets(self.complete(demand, in: database))
+    }
+
+    /// Waits until it is. `completion` is called on any thread, possibly before this returns, and must not block.
+    package func confirm(
+        _ demand: FreshnessDemand, in database: String,
+        completion: @escaping @Sendable (Result<Void, EngineError>) -> Void
+    ) { self.node.cluster.confirm(self.complete(demand, in: database), completion: completion) }
+
+    private func complete(_ demand: FreshnessDemand, in database: String) -> FreshnessDemand {
+        self.node.cluster.unappliedCommit == nil
+            ? demand : demand.including(self.node.storage.unappliedCommit(of: database))
+    }
+
     /// Throws an error if the caller has to send a request to the leader instead.
     func admit(_ context: RequestContext) throws(EngineError) {
         guard context.staleness != nil || self.node.isLeader else { throw .notLeader }
@@ -63,7 +79,7 @@ package struct Caller: Sendable {
         var response = DatabaseResponse(
             features: [
                 .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
-                .sessionState,
+                .sessionState, .followerReads,
             ])
         // A replay or a batch combines up to 1 MiB of requests, and must not fail where each of them would succeed.
         let limits: DqliteNodeConfiguration.Limits = self.node.limits

@@ -67,8 +67,8 @@ package final class ClientSession: Sendable {
             if self.isEnded { throw .sessionIsEnded(inTransaction: context.requiresTransaction) }
             throw self.storage.damage ?? .isReceiving
         }
-        if self.mayHaveToWait(context) {
-            let isFresh = self.confirmFreshness(for: context, sink: sink) { [storage] in
+        if let demand = self.demand(of: context) {
+            let isFresh = self.confirm(demand, sink: sink) { [storage] in
                 storage.run(kind, revision: revision, request: RequestBody(buffer: body), context: context, sink: sink)
             }
             guard isFresh else { return false }
@@ -119,29 +119,49 @@ package final class ClientSession: Sendable {
     /// Runs a short read on the calling thread, independently of the session's requests. Returns `nil` if it has to run
     /// as a request, for example because the node does not know that its data is recent enough.
     ///
-    /// - Parameters:
-    ///   - staleness: How old the data may be, or `nil` if the leader's lease must prove the read.
-    ///   - minimumIndex: An entry that the read must see.
-    package func read<Read: ImmediateRead>(_ read: Read, staleness: Duration?, minimumIndex: UInt64) -> AnyObject?
+    /// - Parameter demand: How current the data must be, or `nil` if the leader's lease must prove the read.
+    package func read<Read: ImmediateRead>(_ read: Read, demand: FreshnessDemand?) -> AnyObject?
     where Read.Rows == AnyObject {
+        if let demand, !self.caller.node.cluster.meets(demand.including(self.storage.unappliedCommit)) { return nil }
+        return self.counting { self.storage.read(read, isCurrent: demand != nil) }
+    }
+
+    /// See ``EngineSession/openSnapshot()``.
+    package func openSnapshot() -> Bool { self.storage.openSnapshot() }
+
+    /// Runs a short read of the held snapshot on the calling thread. Returns `nil` if it has to run as a request.
+    package func readSnapshot<Read: ImmediateRead>(_ read: Read) -> AnyObject? where Read.Rows == AnyObject {
+        self.counting { self.storage.readSnapshot(read) }
+    }
+
+    /// See ``EngineSession/closeUnused()``.
+    package func closeUnused() { self.storage.closeUnused() }
+
+    /// Counts a read in the node's metrics if it has run.
+    @inline(__always)
+    private func counting(_ read: () -> AnyObject?) -> AnyObject? {
         let start = self.caller.node.metrics.countsRequests ? NIODeadline.now() : nil
-        if let staleness, !self.caller.node.cluster.isFresh(within: staleness, including: LogIndex(minimumIndex)) {
-            return nil
-        }
-        guard let rows = self.storage.read(read, isCurrent: staleness != nil) else { return nil }
+        guard let rows = read() else { return nil }
         if let start { self.caller.finished(.querySQL, since: start, failed: false) }
         return rows
     }
 
-    /// Returns `true` if the node has to check that its data is recent enough, before the engine gets a request.
-    private func mayHaveToWait(_ context: RequestContext) -> Bool {
-        guard context.staleness == nil else { return !context.awaitsChange }
-        return context.minimumIndex != .zero && context.minimumIndex > self.caller.node.cluster.appliedIndex
+    /// Returns what the node has to check before the engine gets a request, or `nil` if there is nothing.
+    private func demand(of context: RequestContext) -> FreshnessDemand? {
+        if context.awaitsChange { return nil }
+        let isOpen: Bool = context.holdsSnapshot && self.storage.hasOpenSnapshot
+        if context.staleness != nil, !isOpen { return FreshnessDemand(context).including(self.storage.unappliedCommit) }
+        guard context.minimumIndex != .zero, context.minimumIndex > self.caller.node.cluster.appliedIndex else {
+            return nil
+        }
+        // The engine or the opening of the snapshot proves the rest. Until its first read, a snapshot can still get the
+        // entry.
+        return FreshnessDemand(within: .seconds(86_400), including: context.minimumIndex)
     }
 
     /// Returns `true` if the node's data is recent enough. Otherwise, calls `start` when it is, or fails the request.
-    private func confirmFreshness(
-        for context: RequestContext, sink: any ResponseSink, start: @escaping @Sendable () -> Void
+    private func confirm(
+        _ demand: FreshnessDemand, sink: any ResponseSink, start: @escaping @Sendable () -> Void
     ) -> Bool {
         let number = self.check.withLock { check in
             check = Check(number: check.number + 1, sink: sink, isAsking: true)
@@ -150,7 +170,7 @@ package final class ClientSession: Sendable {
         let cluster = self.caller.node.cluster
         // The engine takes the session for idle during the check.
         _ = self.claim()
-        cluster.confirmFreshness(within: context.staleness ?? .zero, including: context.minimumIndex) { result in
+        cluster.confirm(demand) { result in
             let isPrompt = self.check.withLock { check in
                 guard check.number == number, check.isAsking, case .success = result else { return false }
                 check.isConfirmed = true

@@ -135,11 +135,12 @@ package struct RequestEnvelope: Sendable {
         if let field = self.header.unknownCriticalField {
             return "field \(field) of Request must not be ignored, but this node does not know it"
         }
-        if ![.default, .linearizable, .leader, .stale].contains(self.header.readConsistency) {
+        if ![.default, .linearizable, .leader, .stale, .anyNode].contains(self.header.readConsistency) {
             return "unrecognized read consistency \(self.header.readConsistency.rawValue)"
         }
         if self.header.holdsSnapshot || self.awaitsChange,
-            self.sessionID == 0 || self.header.readConsistency != .stale || self.header.exactlyOnceSession != 0
+            self.sessionID == 0 || ![.stale, .anyNode].contains(self.header.readConsistency)
+                || self.header.exactlyOnceSession != 0
                 || self.header.holdsSnapshot && (self.kind != .querySQL || self.isBatch)
         {
             return "holds_snapshot is for QuerySQL; it and AwaitChange need a session and a stale read"

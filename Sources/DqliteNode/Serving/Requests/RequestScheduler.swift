@@ -86,6 +86,9 @@ package struct RequestScheduler {
     /// The number of sessions other than session 0.
     package var sessionCount: Int { self.sessions.count }
 
+    /// Returns `true` if a session has had a request, and is not closed.
+    package func knows(session: UInt64) -> Bool { self.sessions[session] != nil }
+
     // MARK: Requests
 
     /// Decides what to do with a request that has arrived. Do not call this for Cancel and Grant.

@@ -49,6 +49,16 @@ package struct SlotSessions<Sink: SessionSink>: Sendable {
         return sink
     }
 
+    /// Opens a session for reads that any node can run, which has not had a request yet.
+    package mutating func open(
+        _ id: UInt64, in name: String, make: (ClientSession, Slot) -> Sink
+    ) throws(EngineError) -> Sink {
+        guard !self.isClosed else { throw .noDatabase }
+        let sink: Sink = make(try self.caller.openSession(database: name, isStateless: false), .session(id))
+        self.sinks.updateValue(sink, forKey: .session(id))?.session.close()
+        return sink
+    }
+
     /// Runs an OpenRequest.
     package mutating func open(
         _ name: String, _ envelope: RequestEnvelope, make: (ClientSession, Slot) -> Sink

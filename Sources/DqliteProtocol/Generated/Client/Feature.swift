@@ -43,6 +43,9 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
     /// reach one by one. ResumeSessionRequest works there too, so a client can undo the counts of a batch that has
     /// failed.
     @inlinable public static var transparentBatches: Self { Self(rawValue: 10) }
+
+    /// The node knows READ_CONSISTENCY_ANY_NODE. As the leader, its reads see everything that a follower has shown.
+    @inlinable public static var followerReads: Self { Self(rawValue: 11) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -59,6 +62,7 @@ extension Feature: CustomStringConvertible {
         case 8: "turns"
         case 9: "sessionState"
         case 10: "transparentBatches"
+        case 11: "followerReads"
         default: "Feature(\(self.rawValue))"
         }
     }

@@ -15,13 +15,17 @@ public struct ReadConsistency: RawRepresentable, Hashable, Sendable {
     /// The read sees every write that was acknowledged before the read began. Only the leader serves it.
     @inlinable public static var linearizable: Self { Self(rawValue: 1) }
 
-    /// The read sees what the leader has committed. The leader does not check whether another node has replaced it, so
-    /// the data may be out of date.
+    /// The same as READ_CONSISTENCY_LINEARIZABLE.
     @inlinable public static var leader: Self { Self(rawValue: 2) }
 
     /// The read sees the data of the node that receives the request, which can be any node of the cluster. The data is
     /// at most `maximum_staleness_ms` old.
     @inlinable public static var stale: Self { Self(rawValue: 3) }
+
+    /// The read is linearizable, and a follower can serve it too. A follower fails with "not leader" if it would have
+    /// to wait for more than a few round trips, or if its result could differ from the leader's. This value requires
+    /// FEATURE_FOLLOWER_READS.
+    @inlinable public static var anyNode: Self { Self(rawValue: 4) }
 }
 
 extension ReadConsistency: CustomStringConvertible {
@@ -31,6 +35,7 @@ extension ReadConsistency: CustomStringConvertible {
         case 1: "linearizable"
         case 2: "leader"
         case 3: "stale"
+        case 4: "anyNode"
         default: "ReadConsistency(\(self.rawValue))"
         }
     }

@@ -161,7 +161,8 @@ public struct Request: Hashable, Sendable {
     /// Asks for `commit_index` in the responses to a statement.
     public var wantsCommitIndex: Bool
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-    /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
+    /// READ_CONSISTENCY_STALE or READ_CONSISTENCY_ANY_NODE, and FEATURE_LOCAL_READS. The node checks the age of its
+    /// data only when it opens the snapshot.
     public var holdsSnapshot: Bool
     /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
@@ -173,6 +174,9 @@ public struct Request: Hashable, Sendable {
     public var wantsDigest: Bool
     /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
     public var wantsSessionState: Bool
+    /// With `holds_snapshot`: the node need not record which pages the snapshot reads, because no AwaitChangeRequest
+    /// will follow. If one does, it ends at once.
+    public var awaitsNoChange: Bool
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     public var body: Body?
@@ -198,6 +202,7 @@ public struct Request: Hashable, Sendable {
         wantsEnd: Bool = false,
         wantsDigest: Bool = false,
         wantsSessionState: Bool = false,
+        awaitsNoChange: Bool = false,
         body: Body? = nil
     ) {
         self.requestID = requestID
@@ -219,6 +224,7 @@ public struct Request: Hashable, Sendable {
         self.wantsEnd = wantsEnd
         self.wantsDigest = wantsDigest
         self.wantsSessionState = wantsSessionState
+        self.awaitsNoChange = awaitsNoChange
         self.body = body
     }
 }
@@ -252,6 +258,7 @@ extension Request: ProtobufMessage {
         if self.wantsEnd { size &+= 3 }
         if self.wantsDigest { size &+= 3 }
         if self.wantsSessionState { size &+= 3 }
+        if self.awaitsNoChange { size &+= 3 }
         size &+= self.body?.protobufFieldSize ?? 0
         return size
     }
@@ -285,6 +292,7 @@ extension Request: ProtobufMessage {
         if self.wantsEnd { writer.varint(1, key: ProtobufKey.wantsEnd) }
         if self.wantsDigest { writer.varint(1, key: ProtobufKey.wantsDigest) }
         if self.wantsSessionState { writer.varint(1, key: ProtobufKey.wantsSessionState) }
+        if self.awaitsNoChange { writer.varint(1, key: ProtobufKey.awaitsNoChange) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -313,6 +321,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
+            case ProtobufKey.awaitsNoChange: self.awaitsNoChange = try reader.varint() != 0
             default:
                 if let member = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = member
@@ -346,6 +355,7 @@ extension Request {
         @inlinable public static var wantsEnd: UInt32 { 8048 }
         @inlinable public static var wantsDigest: UInt32 { 8056 }
         @inlinable public static var wantsSessionState: UInt32 { 8064 }
+        @inlinable public static var awaitsNoChange: UInt32 { 8072 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

@@ -42,7 +42,8 @@ public struct RequestHeader: Hashable, Sendable {
     /// Asks for `commit_index` in the responses to a statement.
     public var wantsCommitIndex: Bool = false
     /// The query reads the session's snapshot, and opens one if the session has none. It needs a session,
-    /// READ_CONSISTENCY_STALE, and FEATURE_LOCAL_READS.
+    /// READ_CONSISTENCY_STALE or READ_CONSISTENCY_ANY_NODE, and FEATURE_LOCAL_READS. The node checks the age of its
+    /// data only when it opens the snapshot.
     public var holdsSnapshot: Bool = false
     /// While the session's transaction holds the write lock, the response may show earlier transactions that are not
     /// committed yet. Act on it only after a later request of the session without this field, such as COMMIT or
@@ -54,6 +55,9 @@ public struct RequestHeader: Hashable, Sendable {
     public var wantsDigest: Bool = false
     /// With `wants_end`: asks for the field `session` of StatementEnd. This field requires FEATURE_SESSION_STATE.
     public var wantsSessionState: Bool = false
+    /// With `holds_snapshot`: the node need not record which pages the snapshot reads, because no AwaitChangeRequest
+    /// will follow. If one does, it ends at once.
+    public var awaitsNoChange: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
@@ -91,6 +95,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.wantsEnd: self.wantsEnd = try reader.varint() != 0
             case Request.ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case Request.ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
+            case Request.ProtobufKey.awaitsNoChange: self.awaitsNoChange = try reader.varint() != 0
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -127,6 +132,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.wantsEnd = envelope.wantsEnd
         self.wantsDigest = envelope.wantsDigest
         self.wantsSessionState = envelope.wantsSessionState
+        self.awaitsNoChange = envelope.awaitsNoChange
         self.kind = kind
     }
 }

@@ -4,12 +4,20 @@ public import DqliteWire
 
 /// Asks the leader for a read index. After a follower has applied this index, it can serve a linearizable read.
 @usableFromInline package struct ReadIndexRequest: Hashable, Sendable {
-    /// Number that identifies the request. The response repeats it.
+    /// Number that identifies the request. The response repeats it. If its highest bit is set, the leader must not
+    /// answer from its lease, unless it has been told to trust its clock.
     public var context: UInt64
+    /// The sender's term, or zero. If it is the leader's term, and the two nodes are a majority of the voters, the
+    /// leader needs no round of heartbeats.
+    public var term: UInt64
+    /// Index of the last entry in the sender's log.
+    public var lastIndex: UInt64
 
     @inlinable
-    public init(context: UInt64 = 0) {
+    public init(context: UInt64 = 0, term: UInt64 = 0, lastIndex: UInt64 = 0) {
         self.context = context
+        self.term = term
+        self.lastIndex = lastIndex
     }
 }
 
@@ -24,7 +32,7 @@ extension ReadIndexRequest: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        24
+        40
     }
 
     @inlinable
@@ -32,6 +40,8 @@ extension ReadIndexRequest: DqliteMessage {
         writer.word(33)
         let header = writer.openLength()
         writer.word(self.context)
+        writer.word(self.term)
+        writer.word(self.lastIndex)
         writer.closeLength(header)
     }
 
@@ -41,6 +51,8 @@ extension ReadIndexRequest: DqliteMessage {
         guard try reader.word() & 0xffff == 33 else { throw reader.error(.invalidValue) }
         var header = try reader.part(try reader.length())
         self.context = try header.word()
+        self.term = header.isAtEnd ? 0 : try header.word()
+        self.lastIndex = header.isAtEnd ? 0 : try header.word()
     }
 }
 
@@ -51,12 +63,16 @@ extension ReadIndexRequest: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.context != 0 { size &+= 1 &+ varintSize(self.context) }
+        if self.term != 0 { size &+= 1 &+ varintSize(self.term) }
+        if self.lastIndex != 0 { size &+= 1 &+ varintSize(self.lastIndex) }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.context != 0 { writer.varint(self.context, key: ProtobufKey.context) }
+        if self.term != 0 { writer.varint(self.term, key: ProtobufKey.term) }
+        if self.lastIndex != 0 { writer.varint(self.lastIndex, key: ProtobufKey.lastIndex) }
     }
 
     @inlinable
@@ -65,6 +81,8 @@ extension ReadIndexRequest: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.context: self.context = try reader.varint()
+            case ProtobufKey.term: self.term = try reader.varint()
+            case ProtobufKey.lastIndex: self.lastIndex = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -75,5 +93,7 @@ extension ReadIndexRequest {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var context: UInt32 { 8 }
+        @inlinable public static var term: UInt32 { 16 }
+        @inlinable public static var lastIndex: UInt32 { 24 }
     }
 }

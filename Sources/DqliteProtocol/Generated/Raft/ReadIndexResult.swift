@@ -8,11 +8,19 @@ public import DqliteWire
     public var context: UInt64
     /// Index that the follower must apply before the read. Zero if the receiver of the request is not the leader.
     public var index: UInt64
+    /// The `term` of the request if the leader has counted the request instead of running a round. Otherwise, zero.
+    public var term: UInt64
+    /// A digest of everything but the data that decides the leader's results: its time zone, its SQLite, and its
+    /// functions, collations, and modules. A follower serves READ_CONSISTENCY_ANY_NODE only if it has the same digest.
+    /// It is zero if the leader does not wait for its own commit index before it reads.
+    public var environment: UInt64
 
     @inlinable
-    public init(context: UInt64 = 0, index: UInt64 = 0) {
+    public init(context: UInt64 = 0, index: UInt64 = 0, term: UInt64 = 0, environment: UInt64 = 0) {
         self.context = context
         self.index = index
+        self.term = term
+        self.environment = environment
     }
 }
 
@@ -27,7 +35,7 @@ extension ReadIndexResult: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        32
+        48
     }
 
     @inlinable
@@ -36,6 +44,8 @@ extension ReadIndexResult: DqliteMessage {
         let header = writer.openLength()
         writer.word(self.context)
         writer.word(self.index)
+        writer.word(self.term)
+        writer.word(self.environment)
         writer.closeLength(header)
     }
 
@@ -46,6 +56,8 @@ extension ReadIndexResult: DqliteMessage {
         var header = try reader.part(try reader.length())
         self.context = try header.word()
         self.index = try header.word()
+        self.term = header.isAtEnd ? 0 : try header.word()
+        self.environment = header.isAtEnd ? 0 : try header.word()
     }
 }
 
@@ -57,6 +69,8 @@ extension ReadIndexResult: ProtobufMessage {
         var size = 0
         if self.context != 0 { size &+= 1 &+ varintSize(self.context) }
         if self.index != 0 { size &+= 1 &+ varintSize(self.index) }
+        if self.term != 0 { size &+= 1 &+ varintSize(self.term) }
+        if self.environment != 0 { size &+= 1 &+ varintSize(self.environment) }
         return size
     }
 
@@ -64,6 +78,8 @@ extension ReadIndexResult: ProtobufMessage {
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.context != 0 { writer.varint(self.context, key: ProtobufKey.context) }
         if self.index != 0 { writer.varint(self.index, key: ProtobufKey.index) }
+        if self.term != 0 { writer.varint(self.term, key: ProtobufKey.term) }
+        if self.environment != 0 { writer.varint(self.environment, key: ProtobufKey.environment) }
     }
 
     @inlinable
@@ -73,6 +89,8 @@ extension ReadIndexResult: ProtobufMessage {
             switch key {
             case ProtobufKey.context: self.context = try reader.varint()
             case ProtobufKey.index: self.index = try reader.varint()
+            case ProtobufKey.term: self.term = try reader.varint()
+            case ProtobufKey.environment: self.environment = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -84,5 +102,7 @@ extension ReadIndexResult {
     public enum ProtobufKey {
         @inlinable public static var context: UInt32 { 8 }
         @inlinable public static var index: UInt32 { 16 }
+        @inlinable public static var term: UInt32 { 24 }
+        @inlinable public static var environment: UInt32 { 32 }
     }
 }

@@ -5,7 +5,7 @@ public import DqliteWire
 /// Contains the heartbeat round of the next message on the connection. For AppendEntries, this is the round that the
 /// message belongs to. For AppendEntriesResult, it is the newest round that the sender has seen. Without a RoundMark,
 /// the round is zero. If the message arrives in parts, its RoundMark directly precedes the last part. The RoundMark of
-/// a RequestVote or a RequestVoteResult contains only `flags` and the fields after it.
+/// any other message contains only `flags` and the fields after it.
 @usableFromInline package struct RoundMark: Hashable, Sendable {
     /// Number of the heartbeat round.
     public var round: UInt64

@@ -44,7 +44,7 @@ final class Client {
         if self.cluster.directsClients, let leader = self.cluster.leader { target = leader.index }
         let id = transaction.id
         self.pending = id
-        self.cluster.history.invoke(transaction, reading, at: self.cluster.now)
+        self.cluster.history.invoke(transaction, at: self.cluster.now)
         self.cluster.sendRequest(Request(client: self.index, transaction: transaction, reading: reading), to: target)
         self.cluster.after(self.cluster.plan.requestTimeout) { [self] in
             guard self.pending == id else { return }

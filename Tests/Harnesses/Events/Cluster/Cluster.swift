@@ -24,7 +24,7 @@ final class Cluster: @unchecked Sendable {
     var counter: UInt64 = 0
     /// The exactly-once writes that nodes have received, by the IDs of their transactions.
     var writes: [UInt64: SentWrite] = [:]
-    /// The newest database version in any response of a leader.
+    /// The newest database version in any response.
     private var newestVersion: UInt64 = 0
     private var lastElement: UInt64 = 0
     /// The secret of the cluster, or `nil` if it has none.
@@ -146,13 +146,20 @@ final class Cluster: @unchecked Sendable {
     }
 
     func send(_ message: PeerMessage, from: NodeID, to: NodeID) {
-        let (one, other) = (Int(from.rawValue) - 1, Int(to.rawValue) - 1)
-        guard self.hosts.indices.contains(other) else { return }
+        let one = Int(from.rawValue) - 1
+        var other = Int(to.rawValue) - 1
+        // The threads of a real node can still take an earlier leader for the current one.
+        if case .readIndex(.request) = message, self.injectsFaults, self.random.once(in: 4),
+            let deposed = self.hosts.first(where: { $0.node?.leadingTerm != nil && $0 !== self.leader })
+        {
+            other = deposed.index
+        }
+        guard self.hosts.indices.contains(other), one != other else { return }
         let arrivals = self.network.arrivals(
             from: one, to: other, at: self.now, plan: self.plan.network, random: &self.random)
         let restores: Int = self.hosts[other].restores
         for arrival in arrivals {
-            self.queue.add(at: arrival) { [unowned self] in
+            self.queue.add(at: arrival) { [unowned self, other] in
                 let host = self.hosts[other]
                 guard let node = host.node, host.restores == restores else { return }
                 host.run(node) { node.driver.received(message, from: from) }
@@ -183,17 +190,17 @@ final class Cluster: @unchecked Sendable {
         self.deliver(response, to: request)
     }
 
-    /// Checks strict serializability: a response must reflect everything that any leader returned before the request
+    /// Checks strict serializability: a response must reflect everything that any node returned before the request
     /// arrived.
     private func checkOrder(of request: Request, version: UInt64, on host: Host) {
         let transaction = request.transaction
         self.trace(host.id, "returns transaction \(transaction.id) at version \(version)")
-        if request.reading != .anywhere { self.newestVersion = max(self.newestVersion, version) }
+        self.newestVersion = max(self.newestVersion, version)
         if !transaction.isReadOnly { self.checks.acknowledged(transaction.id) }
         if transaction.isReadOnly ? version < request.floor : version <= request.floor {
             self.checks.report(
                 "node \(host.id) responded to transaction \(transaction.id) (\(request.reading)) with version "
-                    + "\(version), but a leader had returned version \(request.floor) before the request arrived")
+                    + "\(version), but a node had returned version \(request.floor) before the request arrived")
         }
     }
 

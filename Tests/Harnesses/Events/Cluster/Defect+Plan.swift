@@ -28,12 +28,16 @@ extension Defect {
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
         case .snapshotWithoutIntent, .opensBeforeIntent, .pagesBeforeIntent: Self.snapshots
+        case .ignoresTermOfRequest, .requestsInOldTerm, .countsStandby, .countsTwoOfFive, .countsRemovedLeader,
+            .countsExposedVoter, .answersBeforeOwnCommit, .requestConfirmsOthers, .joinsSentRequest, .contextsRepeat,
+            .followerIgnoresIndex, .leaderIgnoresIndex, .proofOutlivesTransaction:
+            self.planOfReads
         default: Plan(seed: seed)
         }
     }
 
     /// A small cluster with short delays and without faults.
-    private static var quick: Plan {
+    static var quick: Plan {
         var plan = Plan()
         plan.disableFaults()
         plan.extraNodes = 0

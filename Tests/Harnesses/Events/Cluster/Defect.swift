@@ -7,6 +7,17 @@ package enum Defect: String, CaseIterable, Sendable {
     case votesBeforeDurable, acknowledgesBeforeDurable, countsEarlierTerms, changesBeforeOwnCommit
     case usesCommittedConfiguration, leaseFromResponse, leaseJudgedAtTick, leaseAfterTimeoutNow, leaseBeforeApplied
     case votesAfterStart
+    /// Requests of followers for a read index: rule 28.
+    case ignoresTermOfRequest, requestsInOldTerm, countsStandby, countsTwoOfFive, countsRemovedLeader
+    case countsExposedVoter, answersBeforeOwnCommit, requestConfirmsOthers
+    /// A linearizable read on a follower waits for a request that was sent before the read began (rule 28).
+    case joinsSentRequest
+    /// A node numbers its requests in the same way after each start (rule 28).
+    case contextsRepeat
+    /// A node reads before it has applied the entries up to its read index (rule 28).
+    case followerIgnoresIndex, leaderIgnoresIndex
+    /// The round of a deferred BEGIN also proves the session's later transactions (rule 6).
+    case proofOutlivesTransaction
     /// A follower whose connection to the leader is refused votes before its promise has ended (rule 64).
     case suspicionEndsPromise
     /// Restored directories: rule 47.
@@ -60,15 +71,17 @@ package enum Defect: String, CaseIterable, Sendable {
 
     /// Defects that the model of the engine can have.
     package static let ofModels = Self.allCases.filter {
-        ![.trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases, .reservesOnlyWhenApplied]
-            .contains($0)
+        ![
+            .trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases,
+            .reservesOnlyWhenApplied, .proofOutlivesTransaction,
+        ].contains($0)
     }
 
     /// Defects that the simulator also finds quickly if the nodes run the real engine.
     package static let ofDatabases: [Defect] = [
         .respondsBeforeCommit, .overlayBeforeOwnEntry, .opensBeforeIntent, .doneBeforeSync, .releasesTooMuch,
         .snapshotWithoutIntent, .snapshotWithoutRecord, .trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize,
-        .omitsDeletedDatabases, .reservesOnlyWhenApplied,
+        .omitsDeletedDatabases, .reservesOnlyWhenApplied, .leaderIgnoresIndex, .proofOutlivesTransaction,
     ]
 }
 
@@ -84,6 +97,7 @@ package enum Defect: String, CaseIterable, Sendable {
             case .keepsPagesBeyondSize: .keepsPagesBeyondSize
             case .omitsDeletedDatabases: .omitsDeletedDatabases
             case .reservesOnlyWhenApplied: .reservesOnlyWhenApplied
+            case .proofOutlivesTransaction: .proofOutlivesTransaction
             default: []
             }
         }
@@ -106,6 +120,14 @@ package enum Defect: String, CaseIterable, Sendable {
             case .pulsesWithoutRound: .pulsesWithoutRound
             case .ignoresShutdown: .ignoresShutdown
             case .keepsShutdownPulse: .keepsShutdownPulse
+            case .ignoresTermOfRequest: .ignoresTermOfRequest
+            case .requestsInOldTerm: .requestsInOldTerm
+            case .countsStandby: .countsStandby
+            case .countsTwoOfFive: .countsTwoOfFive
+            case .countsRemovedLeader: .countsRemovedLeader
+            case .countsExposedVoter: .countsExposedVoter
+            case .answersBeforeOwnCommit: .answersBeforeOwnCommit
+            case .requestConfirmsOthers: .requestConfirmsOthers
             default: []
             }
         }

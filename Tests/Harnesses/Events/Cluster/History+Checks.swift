@@ -14,7 +14,7 @@ extension History {
             case .unknown: break
             case .committed(let results, _):
                 observation.results = results
-                observation.end = operation.end?.microseconds
+                observation.end = operation.completed?.microseconds
             }
             observations.append(observation)
         }
@@ -53,7 +53,7 @@ extension History {
             }
             for (register, value) in reads {
                 checks[register, default: RegisterCheck()].read(
-                    value, start: start, end: operation.end?.microseconds ?? .max)
+                    value, start: start, end: operation.completed?.microseconds ?? .max)
             }
         }
         for (register, check) in checks.sorted(by: { $0.key < $1.key }) {

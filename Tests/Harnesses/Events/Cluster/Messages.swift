@@ -15,7 +15,7 @@ struct Request: Sendable {
     var client: Int
     var transaction: Transaction
     var reading: Reading
-    /// The newest version that any leader had returned when this request arrived.
+    /// The newest version that any node had returned when this request arrived.
     var floor: UInt64 = 0
 }
 

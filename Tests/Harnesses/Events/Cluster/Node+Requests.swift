@@ -13,7 +13,7 @@ extension Node {
         case .readIndex where self.driver.isServing: self.readByIndex(request)
         case .lease, .readIndex: self.reject(request)
         case .anywhere:
-            self.driver.confirmFreshness(within: .zero) {
+            self.driver.confirm(FreshnessDemand(including: self.driver.unappliedCommit ?? .zero)) {
                 self.serve(request, if: (try? $0.get()) != nil, "reads on any node")
             }
         }
@@ -30,7 +30,15 @@ extension Node {
 
     /// Serves a read after a majority has confirmed that this node is the leader.
     func readByIndex(_ request: Request) {
-        self.driver.confirmLeadership { self.serve(request, if: $0, "reads by read index") }
+        self.driver.confirmLeadership { isConfirmed in
+            self.afterAnnouncedCommits { self.serve(request, if: isConfirmed && $0, "reads by read index") }
+        }
+    }
+
+    /// Waits for the commits that a follower can already have shown.
+    func afterAnnouncedCommits(_ body: @escaping @Sendable (_ areApplied: Bool) -> Void) {
+        guard let index = self.driver.unappliedCommit else { return body(true) }
+        self.driver.awaitEntry(index, completion: body)
     }
 
     private func serve(_ request: Request, if isCurrent: Bool, _ how: String) {

@@ -89,7 +89,8 @@ final class Node: @unchecked Sendable {
         let driver = RaftDriver(
             id: self.id, settings: settings, log: self.storage, start: start, engines: self.database,
             transport: self.connections, delegate: delegate, logger: self.connections.logger,
-            clock: { [unowned self] in self.instant }, randomness: SeededRandom(seed: self.cluster.random.next()))
+            clock: { [unowned self] in self.instant },
+            randomness: SeededRandom(seed: defect == .contextsRepeat ? self.id.rawValue : self.cluster.random.next()))
         #if PlantedDefects
             if let defect { driver.plant(DriverDefect(rawValue: defect.rawValue), inRaft: defect.ofRaft) }
         #endif

@@ -137,7 +137,7 @@ package struct Trial {
         let steps = (0..<shape.lists).map { Step.readList($0) } + (0..<shape.registers).map { Step.readRegister($0) }
         for _ in 0..<10 {
             let transaction = Transaction(id: cluster.history.nextID, steps: steps)
-            cluster.history.invoke(transaction, .readIndex, at: cluster.now)
+            cluster.history.invoke(transaction, at: cluster.now)
             if let host = cluster.leader {
                 cluster.sendRequest(Request(client: -1, transaction: transaction, reading: .readIndex), to: host.index)
             }

@@ -46,7 +46,7 @@ extension RunState {
     }
 }
 
-/// Checks the guarantees of local reads and observers.
+/// Checks the guarantees of linearizable reads, local reads, and observers.
 struct ReadChecker: Sendable {
     /// The events of one process of a copy. Its results are in the order in which they arrived.
     struct Process: Sendable {
@@ -86,12 +86,26 @@ struct ReadChecker: Sendable {
         var violations = self.processes.flatMap {
             self.checkReads($0, allWrites: writes) + self.checkResults($0, allWrites: writes)
         }
+        violations += self.checkLinearizableReads()
         for copy in self.copies {
             let events = self.events(of: copy)
             if !events.contains(where: \.isLocalRead) { violations.append(.init(.node, "\(copy) made no local reads")) }
             if !events.contains(where: \.isResult) { violations.append(.init(.node, "\(copy) got no results")) }
         }
         return violations
+    }
+
+    /// A linearizable read has everything that any copy has written or shown before, even in a local read.
+    private func checkLinearizableReads() -> [Violation] {
+        let shown = Timeline(self.processes.flatMap(\.events))
+        return self.processes.flatMap { process in
+            process.events.compactMap { read -> Violation? in
+                let required: Int = shown.version(before: read.began)
+                guard read.action == .linearizableRead, read.version < required else { return nil }
+                return Violation(
+                    .stale, "\(process.copy): a linearizable read is stale: (\(read)) needs version \(required)")
+            }
+        }
     }
 
     private func checkReads(_ process: Process, allWrites: Timeline) -> [Violation] {
@@ -152,6 +166,7 @@ struct ReadChecker: Sendable {
         let histories = [
             [event(0, .write, 1), event(1, read, 0)],
             [event(0, .linearizableRead, 1), event(1, read, 0)],
+            [event(2, .linearizableRead, 0)],
             [event(61, read, 0)],
             [event(0, .localRead(maximumLag: .seconds(60), tokenVersion: version + 1), 0)],
             [event(0, .result(count: version + 1), 0)],

@@ -62,9 +62,10 @@ struct ReadClient: Sendable {
         while !Task.isCancelled, (try? await self.source.value(Self.version, as: Int.self)) == nil {
             await pause(.milliseconds(50))
         }
+        let steps = [self.writeAndRead, self.readWithBound, self.readWithToken, self.readByDefault]
         // Use separate tasks, so that local reads continue while other calls wait for a leader.
         await withTaskGroup(of: Void.self) { group in
-            for (index, step) in [self.writeAndRead, self.readWithBound, self.readWithToken].enumerated() {
+            for (index, step) in steps.enumerated() {
                 group.addTask {
                     var random = SeededRandom(seed: seed &+ UInt64(index))
                     while !Task.isCancelled {
@@ -97,6 +98,18 @@ struct ReadClient: Sendable {
         default: await self.record(.linearizableRead) { try await self.source.value(Self.version, as: Int.self) }
         }
         await self.read(maximumLag: Self.unlimitedLag)
+    }
+
+    @Sendable private func readByDefault(_ random: inout SeededRandom) async {
+        let kind: Int = random.below(4)
+        await self.record(.linearizableRead) {
+            switch kind {
+            case 0: try await self.source.value(Self.version, as: Int.self)
+            case 1: try await self.source.withTransaction(.deferred) { try await $0.value(Self.version, as: Int.self) }
+            default:
+                try await self.source.read(repeatable: kind == 2) { try await $0.value(Self.version, as: Int.self) }
+            }
+        }
     }
 
     @Sendable private func readWithBound(_ random: inout SeededRandom) async {

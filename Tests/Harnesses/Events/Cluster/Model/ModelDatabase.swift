@@ -164,6 +164,12 @@ extension ModelDatabase {
     /// Serves a read from the committed view as it was before the lease was checked (rule 28). Without a lease, uses a
     /// read index.
     func readByLease(_ request: Request) {
+        self.node.afterAnnouncedCommits { [node] areApplied in
+            if areApplied, node.isAlive, self.isOpen { self.readApplied(request) } else { node.reject(request) }
+        }
+    }
+
+    private func readApplied(_ request: Request) {
         let snapshot = self.view
         let judge = {
             if self.node.driver.holdsLease, !self.node.driver.needsRounds {

@@ -32,6 +32,7 @@ extension SimulationPlan {
         Self.defects("ignoresFailedWrite") { $0.has(.failingWrites) },
         Self.defects("repeatsFailedSync") { $0.has(.failingSyncs) && $0.loads.contains(.marks) },
         Self.defects("syncsNoDirectory") { $0.has(.powerFailure) },
+        Self.defects("joinsSentRequest", "followerIgnoresIndex") { $0.loads.contains(.reads) && $0.has(.lag) },
         Self.defects("usesAnyVersion") { $0.lanes.contains([.release]) },
     ].flatMap { $0 }
 

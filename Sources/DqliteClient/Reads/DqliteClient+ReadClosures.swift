@@ -2,58 +2,57 @@ import DqliteProtocol
 import DqliteSQL
 import NIOCore
 
-/// Read-only transactions that hold a snapshot instead of a transaction of SQLite.
+/// The closure of a `read` runs on a snapshot that its session holds, and needs one proof that this is current.
 extension DqliteClient {
-    /// Runs `body` on a snapshot of the member for local reads, or on the leader if that member cannot run it.
+    /// Runs `body` on the member for reads, or on the leader if that member cannot run it.
     func readAnyNode<Value>(
-        repeatable: Bool, _ options: DqliteCallOptions, _ file: String, _ line: Int,
-        _ body: (DqliteTransaction) async throws -> Value
+        _ consistency: DqliteCallOptions.ReadConsistency, repeatable: Bool, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
         var run: SnapshotRun<Value>?
-        return try await self.nearFirst(.session, self.readConsistency ?? .local, options, file, line) {
-            (lease, freshness, deadline) async throws(DqliteError) -> Void? in
-            let held: ReadFreshness =
-                repeatable ? freshness : try await lease.connection.openSnapshot(freshness, until: deadline)
-            run = await lease.connection.readSnapshot(held, options, file, line, body)
+        return try await self.nearFirst(consistency, options, file, line) {
+            (member, freshness, deadline) async throws(DqliteError) in
+            let lease = try await member.lease(for: .deferredSession, in: self.openedDatabase, until: deadline)
+            defer { lease.end() }
+            let snapshot = try await ClosureSnapshot(
+                on: lease.connection, freshness, after: self.dialer.floor, repeatable: repeatable, until: deadline)
+            run = await lease.connection.run(body, on: snapshot, options, file, line)
             // A member that lacks a function would also fail the next attempt of the program.
             if !repeatable, run?.loss?.code == .notLeader { self.readers.pause() }
             if let loss = run?.loss { throw loss }
-            return ()
         } then: { (_, onLeader) async throws -> Value in
             if let run, !repeatable || run.isComplete { return try run.result() }
             var onLeader: DqliteCallOptions = onLeader
             // The closure needs the leader, where it would have had the whole timeout.
             if let run, run.loss == nil { onLeader.context.deadline = nil }
-            return try await self.transactOnLeader(.deferred, repeatable: repeatable, onLeader, file, line, body)
+            return try await self.transactOnLeader(
+                .deferred, repeatable: repeatable, needsSession: run?.needsSession == true, onLeader, file, line, body)
         }.get()
     }
 
-    /// Runs `body` on a current snapshot of the leader, and closes the session (rule 72).
-    ///
-    /// - Returns: `nil` if the call needs another attempt.
-    func readSnapshot<Value>(
-        in session: MemberConnection.Lease, repeatable: Bool, until deadline: NIODeadline,
+    /// Runs `body` once on the leader, and closes its session. Returns `nil` if it needs another attempt.
+    func readOnLeader<Value>(
+        in session: MemberConnection.Lease, repeatable: Bool, _ needsSession: inout Bool, _ attempts: inout Attempts,
         _ options: DqliteCallOptions, _ file: String, _ line: Int, _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value? {
-        defer { session.connection.drop() }
-        let current = ReadFreshness(maximumLag: .zero, minimumIndex: 0)
-        // After an error, the next attempt begins a transaction, which reports the cause if it lasts.
-        guard let held = repeatable ? current : try? await session.connection.openSnapshot(current, until: deadline)
-        else {
-            session.leader.rollsBackReads = false
-            return nil
+        let snapshot: ClosureSnapshot
+        do throws(DqliteError) {
+            snapshot = try await ClosureSnapshot(
+                on: session.connection, .linearizable, after: nil, repeatable: repeatable, until: attempts.deadline)
+        } catch {
+            self.noteLeadership(error, session.leader)
+            session.end()
+            if await attempts.pause(after: error, isIdempotent: true) { return nil }
+            throw attempts.lastError(error).at(file: file, line: line)
         }
-        let run: SnapshotRun<Value> = await session.connection.readSnapshot(held, options, file, line, body)
-        if run.isComplete { return try run.result() }
-        session.leader.rollsBackReads = false
-        if repeatable { return nil }
-        // The program has not chosen the snapshot, so a statement that needs a session is not its mistake.
-        let reason = "the read has run on a snapshot, because the leader rolls back transactions, but needs a session"
-        throw run.loss?.asLossOfTransaction
-            ?? DqliteError(
-                .sqlite, reason: reason + "; run it again",
-                server: DqliteError.ServerInfo(extendedResultCode: FailureCode.abortRollback, message: reason),
-                file: file, line: line)
+        let run: SnapshotRun<Value> = await session.connection.run(body, on: snapshot, options, file, line)
+        if let loss = run.loss { self.noteLeadership(loss, session.leader) }
+        session.end()
+        guard repeatable, !run.isComplete else { return try run.result() }
+        needsSession = run.needsSession
+        guard let loss = run.loss else { return nil }
+        guard loss.reaction(of: .transaction) != .fail, !loss.isOverload, await attempts.pause() else { throw loss }
+        return nil
     }
 }
 
@@ -63,10 +62,10 @@ struct SnapshotRun<Value> {
     /// The error of the node if that has failed, even if the closure has caught it.
     let loss: DqliteError?
     /// Whether the snapshot has refused a statement that a transaction on the leader may accept.
-    let needsLeader: Bool
+    let needsSession: Bool
 
     /// Whether a run on the leader would not have ended differently.
-    var isComplete: Bool { self.loss == nil && !self.needsLeader }
+    var isComplete: Bool { self.loss == nil && !self.needsSession }
 
     func result() throws -> Value {
         if let loss { throw loss.asLossOfTransaction }
@@ -77,11 +76,7 @@ struct SnapshotRun<Value> {
 extension DqliteConnection {
     /// Opens the session's snapshot before a closure that cannot start over, so that another node can still take the
     /// call if this one lags or is stopping.
-    ///
-    /// - Returns: The freshness for the queries of the closure. They need no further proof, which could only fail.
-    func openSnapshot(
-        _ freshness: ReadFreshness, until deadline: NIODeadline
-    ) async throws(DqliteError) -> ReadFreshness {
+    func openSnapshot(_ freshness: ReadFreshness, until deadline: NIODeadline) async throws(DqliteError) {
         var requester: Requester = self.requester
         requester.snapshot = freshness
         let origin = RowOrigin(sql: "SELECT 1 WHERE 0", isReadOnly: true, file: #fileID, line: #line)
@@ -91,21 +86,19 @@ extension DqliteConnection {
         } catch {
             throw error.with(outcome: .notCommitted)
         }
-        return ReadFreshness(maximumLag: .seconds(365 * 86_400), minimumIndex: freshness.minimumIndex)
     }
 
-    /// Runs the closure of a `read` on a snapshot that this connection holds, and closes the connection.
-    func readSnapshot<Value>(
-        _ freshness: ReadFreshness, _ options: DqliteCallOptions, _ file: String, _ line: Int,
-        _ body: (DqliteTransaction) async throws -> Value
+    /// Runs the closure of a `read` on the snapshot that this connection holds.
+    func run<Value>(
+        _ body: (DqliteTransaction) async throws -> Value, on snapshot: ClosureSnapshot, _ options: DqliteCallOptions,
+        _ file: String, _ line: Int
     ) async -> SnapshotRun<Value> {
-        defer { self.drop() }
         _ = self.transactionSlot.reserve()
-        let state = TransactionState(on: self.link, options: options, snapshot: freshness)
+        let state = TransactionState(on: self.link, options: options, snapshot: snapshot)
         let end: Result<Value, any Error> = await DqliteTransaction(connection: self, state: state)
             .runClosure(holdingWriteLock: false, file, line, body)
         state.scheduler.stopAll()
-        return SnapshotRun(end: end, loss: state.loss, needsLeader: state.needsLeader)
+        return SnapshotRun(end: end, loss: state.loss, needsSession: state.needsSession)
     }
 
     /// Runs each statement as a query and drops its rows, because a snapshot accepts only queries.
