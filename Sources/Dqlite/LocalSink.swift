@@ -38,7 +38,10 @@ final class LocalSink: SessionSink {
     }
 
     func discardPart() { _ = self.take() }
-    func endPart(more: Bool) -> Bool { self.transport.add(self.take().part, isLast: !more, from: self) }
+
+    func endPart(more: Bool) -> Bool {
+        self.transport.add(self.take().part, isLast: !more, from: self.session, in: self.slot)
+    }
 
     func blocked(bytesNeeded: Int) {
         self.state.withLock { $0.rejectedRow = bytesNeeded }

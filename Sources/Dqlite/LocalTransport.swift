@@ -13,9 +13,13 @@ final class LocalTransport: LinkTransport {
     typealias Slot = RequestScheduler.Slot
 
     /// A request that has no last response yet.
-    private struct Call {
+    struct Call {
         var request: OutgoingRequest
-        let reply: Reply
+        /// This is `nil` while the call is a direct statement.
+        var reply: Reply?
+        /// What has happened to a direct statement so far.
+        var event: DirectEvent?
+        var failure: DqliteError?
         /// The session, once it has the request.
         var session: ClientSession?
         /// The number of bytes of the result that the program has not read.
@@ -27,7 +31,7 @@ final class LocalTransport: LinkTransport {
     }
 
     /// Sessions are interrupted under the lock of this state. Otherwise, the interrupt could hit their next request.
-    private struct State {
+    struct State {
         var scheduler: RequestScheduler
         var calls: [UInt64: Call] = [:]
         /// The reads that wait for the node to confirm its data, by number.
@@ -39,17 +43,17 @@ final class LocalTransport: LinkTransport {
     }
 
     /// Opening a session can wait for the disk, so sessions have a lock of their own, which responses do not need.
-    private struct Sessions {
+    struct Sessions {
         var slots: SlotSessions<LocalSink>
         /// The session that has last run a request of session 0, by the database that the request named.
         var readers: [String: ClientSession] = [:]
     }
 
-    private let caller: Caller
+    let caller: Caller
     private let limits: ConnectionLimits
     private let closePromise: EventLoopPromise<Void>
-    private let state: Mutex<State>
-    private let sessions: Mutex<Sessions>
+    let state: Mutex<State>
+    let sessions: Mutex<Sessions>
 
     init(caller: Caller, limits: ConnectionLimits) {
         // The client has its own limits.
@@ -128,6 +132,7 @@ final class LocalTransport: LinkTransport {
 
     func submit(_ request: OutgoingRequest, reply: Reply) {
         guard !reply.isOver, let header = request.header else { return }
+        if request.hasBegun { return self.adopt(request, header, reply: reply) }
         if request.closedSession != 0 { self.fail(with: .sessionIsClosed) { $0.sessionID == request.closedSession } }
         let admission = self.state.withLock { state -> Result<RequestScheduler.Admission, DqliteError> in
             if let reason = state.closeReason { return .failure(reason) }
@@ -159,6 +164,8 @@ final class LocalTransport: LinkTransport {
             call.isPaused = false
             state.calls[id] = call
             call.session?.interrupt()
+            // The engine may not have a direct statement yet, and its thread cannot repeat the interrupt.
+            if call.reply == nil { self.setTimer(at: self.eventLoop.now + Self.shortestTimer, &state) }
             return nil
         }
         if let waiting { self.reject(id, waiting.withdrawn(.interrupted("canceled"))) }
@@ -192,13 +199,16 @@ final class LocalTransport: LinkTransport {
         let calls = self.state.withLock { state in
             // Remove the waiting requests first, so that none of them starts when a running one ends.
             state.calls.values.filter { isAffected($0.request) }.map { call in
+                if call.reply == nil {
+                    state.calls[call.request.id]?.failure = error.with(outcome: .unknown)
+                }
                 guard case .fail = state.scheduler.withdraw(call.request.id) else { return (call, isSent: true) }
                 state.calls[call.request.id] = nil
                 return (call, isSent: false)
             }
         }
         for (call, isSent) in calls {
-            call.reply.fail(error.with(outcome: isSent && call.request.mayWrite ? .unknown : .notCommitted))
+            call.reply?.fail(error.with(outcome: isSent && call.request.mayWrite ? .unknown : .notCommitted))
             if isSent { self.cancel(call.request.id) }
         }
     }
@@ -224,7 +234,7 @@ final class LocalTransport: LinkTransport {
     // MARK: Running
 
     /// Runs a request, and those behind it that end without the engine.
-    private func run(_ job: Job?, in slot: Slot) {
+    func run(_ job: Job?, in slot: Slot) {
         var next = job
         while let job = next, let response = self.start(job, in: slot) {
             next = self.end(job, in: slot) { self.deliver(response, to: $0) }
@@ -302,12 +312,15 @@ final class LocalTransport: LinkTransport {
     ///
     /// - Parameter rejectedRow: The size of a row that is too large, if that is why the request has failed.
     func end(in slot: Slot, with response: Response.Body, rejectedRow: Int? = nil) {
-        guard let job = self.state.withLock({ $0.scheduler.job(in: slot) }) else { return }
+        let job: Job? = self.state.withLock { state in
+            state.keeps(.end(response, rejectedRow: rejectedRow), in: slot) ? nil : state.scheduler.job(in: slot)
+        }
+        guard let job else { return }
         var response = response
         if job.envelope.awaitsChange, case .result = response { response = .empty(EmptyResponse()) }
         let next = self.end(job, in: slot) { call in
             guard let size = rejectedRow else { return self.deliver(response, to: call) }
-            call.reply.fail(
+            call.reply?.fail(
                 .rowTooLarge(UInt64(size), limit: self.limits.maximumRowSize, mayWrite: call.request.mayWrite))
             return false
         }
@@ -315,28 +328,35 @@ final class LocalTransport: LinkTransport {
     }
 
     /// Adds a part to the result in a slot. Returns `false` to pause the result.
-    func add(_ body: ByteBuffer, isLast: Bool, from sink: LocalSink) -> Bool {
+    ///
+    /// - Parameter id: The request, if it may have ended since the engine reported the part.
+    func add(_ body: ByteBuffer, isLast: Bool, from session: ClientSession, in slot: Slot, of id: UInt64? = nil) -> Bool
+    {
         let part = ResultPart(body: body, wireSize: body.readableBytes)
+        var isDirect = false
         let running = self.state.withLock { state -> (Job, Call)? in
-            guard let job = state.scheduler.job(in: sink.slot), var call = state.calls[job.id] else { return nil }
-            call.session = sink.session
+            isDirect = id == nil && state.keeps(.part(body, isLast: isLast), in: slot)
+            guard !isDirect, let job = state.scheduler.job(in: slot), id ?? job.id == job.id,
+                var call = state.calls[job.id]
+            else { return nil }
+            call.session = session
             call.hasPart = true
             call.unread = call.unread + body.readableBytes
             call.isPaused = !isLast && !call.isStopped && call.unread >= self.limits.resultWindow
             state.calls[job.id] = call
             return (job, call)
         }
-        guard let (job, call) = running else { return true }
+        guard let (job, call) = running else { return !isDirect }
         guard isLast else {
             if call.isPaused, call.request.sessionID != 0 { self.failDeadlocks() }
-            call.reply.append(part, isLast: false)
+            call.reply?.append(part, isLast: false)
             return !call.isPaused
         }
-        let next = self.end(job, in: sink.slot) { call in
-            call.reply.append(part, isLast: true)
+        let next = self.end(job, in: slot) { call in
+            call.reply?.append(part, isLast: true)
             return true
         }
-        self.run(next, in: sink.slot)
+        self.run(next, in: slot)
         return true
     }
 
@@ -363,16 +383,18 @@ final class LocalTransport: LinkTransport {
 
     private func deliver(_ response: Response.Body, to call: Call) -> Bool {
         guard case .failure(let failure) = response else {
-            call.reply.succeed(response)
+            call.reply?.succeed(response)
             return true
         }
-        call.reply.fail(DqliteError(failure, of: call.request, hasPart: call.hasPart, now: self.eventLoop.now))
+        call.reply?.fail(DqliteError(failure, of: call.request, hasPart: call.hasPart, now: self.eventLoop.now))
         return false
     }
 
     // MARK: Deadlines
 
-    private func setTimer(at deadline: NIODeadline?, _ state: inout State) {
+    private static let shortestTimer: TimeAmount = .milliseconds(10)
+
+    func setTimer(at deadline: NIODeadline?, _ state: inout State) {
         guard let deadline, state.timer.map({ deadline < $0 }) ?? true else { return }
         let time = min(deadline, self.eventLoop.now + ConnectionLimits.longestTimer)
         state.timer = time
@@ -388,13 +410,17 @@ final class LocalTransport: LinkTransport {
             var next: NIODeadline? = state.waits.values.lazy.map(\.deadline).filter { $0 > now }.min()
             for (id, call) in state.calls
             where !call.hasPart && call.request.header?.kind?.message.needsDatabase == true {
+                if call.reply == nil, call.isStopped || call.request.deadline.map({ $0 <= now }) == true {
+                    late.append(id)
+                    continue
+                }
                 guard let deadline = call.request.deadline else { continue }
                 let end = deadline + ConnectionLimits.outcomeTimeout
                 if deadline <= now { late.append(id) }
                 if end <= now, call.isStopped {
                     abandoned.insert(id)
                 } else {
-                    next = min(next ?? .distantFuture, deadline > now ? deadline : max(end, now + .milliseconds(10)))
+                    next = min(next ?? .distantFuture, deadline > now ? deadline : max(end, now + Self.shortestTimer))
                 }
             }
             self.setTimer(at: next, &state)

@@ -42,12 +42,15 @@ private final class SessionCopy: PrivateCopy {
 
     init(session: ClientSession) { self.session = session }
 
-    func run(_ statement: ReplayedStatement, completion: @escaping @Sendable (CopyResponse?) -> Void) {
+    func run(_ statement: ReplayedStatement, mayBlock: Bool, completion: @escaping @Sendable (CopyResponse?) -> Void) {
         let boundary: TurnRole.Boundary = self.boundary.withLock { exchange(&$0, with: .none) }
         var context: RequestContext = ResponseRecorder.context(
             as: .onCopy(boundary, time: Int64(clamping: statement.timeMilliseconds)),
             wantsDeclaredTypes: statement.wantsDeclaredTypes)
         context.require(index: 0)
+        let executor: ClosureExecutor? = mayBlock ? ClosureExecutor.lendThread() : nil
+        defer { executor?.takeBackThread() }
+        context.lendsThread = executor != nil
         self.run(statement.isQuery ? .querySQL : .execSQL, statement.protobufBytes(), context) {
             completion($0.map(CopyResponse.init))
         }

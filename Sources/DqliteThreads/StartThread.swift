@@ -6,6 +6,10 @@
     internal import Darwin
 #endif
 
+/// The size of the stack of a thread that runs SQL, in bytes (rule 41). SQLite 3.54 uses up to 75 MB for the SELECTs of
+/// views, and 125 MB for 2,000 generated columns that depend on each other.
+package let stackSizeForSQL: Int = 256 << 20
+
 /// Runs `body` on a new thread, which ends when `body` returns.
 ///
 /// - Parameter stackSize: The size of the thread's stack, in bytes. The system provides memory only for the part that

@@ -113,20 +113,6 @@ import Testing
         _ = try await next
     }
 
-    @Test func savepointOfTheClientIsNeverShared() {
-        var queue = TransactionQueue(width: 1)
-        queue.open(1, isReadOnly: false, canBeShared: false)
-        let request = TransactionQueue.Request(scopes: [], onlyReads: false, runsAlone: false)
-        queue.add(
-            TransactionQueue.Waiter(
-                request: request, completion: Completion(), arrival: .distantPast, timeout: .seconds(9),
-                limitsWholeWait: false))
-        _ = queue.expire(now: .distantPast + .seconds(8))
-        #expect(queue.advance().isEmpty)
-        queue.close(1)
-        #expect(queue.advance().count == 1)
-    }
-
     /// The 17 parts need two rounds. The statements that count them return 0.
     @Test func commitHasTheTimeOfAllRounds() async throws {
         let test = try await TestConnection(.protobuf) { $0.callTimeout = .seconds(5) }

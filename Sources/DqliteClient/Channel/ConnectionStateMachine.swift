@@ -44,6 +44,10 @@ package struct OutgoingRequest: Sendable {
     var ending: Ending?
     /// What ``bytes`` encodes, while a ``TurnTransaction`` has the request.
     var envelope: Envelope?
+    /// Whether the sender may run the statement on its own thread (rule 96).
+    package var mayBlock = false
+    /// Whether it has done so, and the statement continues as this request.
+    package var hasBegun = false
     /// An identifier of the task that sends the request.
     var task: Int?
     /// The task that reads the rows.

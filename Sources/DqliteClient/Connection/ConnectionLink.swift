@@ -104,6 +104,8 @@ final class ConnectionLink: Sendable {
     }
 
     func closeUnusedSession(_ id: UInt64) -> Bool { self.transport.closeUnusedSession(id) }
+    func reserve(for request: OutgoingRequest) -> Bool { self.transport.reserve(for: request) }
+    func runDirectly(_ request: OutgoingRequest) -> DirectResponse? { self.transport.runDirectly(request) }
     func submit(_ request: OutgoingRequest, reply: Reply) { self.transport.submit(request, reply: reply) }
     func cancel(_ id: UInt64) { self.transport.cancel(id) }
     func consumed(_ id: UInt64, bytes: Int) { self.transport.consumed(id, bytes: bytes) }

@@ -361,9 +361,13 @@ public final class DqliteConnection: DqliteQueryable {
         _ query: DqliteQuery, with requester: Requester, options: DqliteCallOptions = .defaults,
         ignoringCancellation: Bool = false
     ) async throws(DqliteError) -> ResultResponse {
-        try await requester.call(
-            self.request(for: query, options), options: options, sql: query.sql,
-            ignoringCancellation: ignoringCancellation)
+        let message: ExecSQLRequest = try self.request(for: query, options)
+        guard requester.mayBlock else {
+            return try await requester.call(
+                message, options: options, sql: query.sql, ignoringCancellation: ignoringCancellation)
+        }
+        return try await requester.execute(
+            message, options: options, sql: query.sql, ignoringCancellation: ignoringCancellation)
     }
 
     func request(for query: DqliteQuery, _ options: DqliteCallOptions) throws(DqliteError) -> ExecSQLRequest {

@@ -1,3 +1,4 @@
+package import DqliteProtocol
 package import NIOCore
 import Synchronization
 
@@ -32,6 +33,13 @@ package protocol LinkTransport: Sendable {
     func openSession(_ id: UInt64, in database: String) -> (any DirectSession)?
     /// Closes such a session. Returns `false` if it has had a request, so that another one has to close it.
     func closeUnusedSession(_ id: UInt64) -> Bool
+    /// Reserves the session of a statement for ``runDirectly(_:)``, which must follow if this returns `true`. From now
+    /// on, the statement can be canceled.
+    func reserve(for request: OutgoingRequest) -> Bool
+    /// Runs the statement on the calling thread as far as that is possible (rule 96).
+    ///
+    /// - Returns: `nil` if it has not ended. Set ``OutgoingRequest/hasBegun`` then, and submit the request.
+    func runDirectly(_ request: OutgoingRequest) -> DirectResponse?
     func submit(_ request: OutgoingRequest, reply: Reply)
     func cancel(_ id: UInt64)
     func consumed(_ id: UInt64, bytes: Int)
@@ -41,6 +49,18 @@ package protocol LinkTransport: Sendable {
 
 extension LinkTransport {
     package var lastArrival: NIODeadline? { nil }
+    package func reserve(for _: OutgoingRequest) -> Bool { false }
+    package func runDirectly(_: OutgoingRequest) -> DirectResponse? { nil }
+}
+
+/// The whole response to a direct statement.
+package enum DirectResponse {
+    case result(ResultResponse)
+    /// The body of a RowsResponse.
+    case rows(ByteBuffer)
+    case failure(DqliteError)
+
+    package var isFailure: Bool { if case .failure = self { true } else { false } }
 }
 
 /// A session with the node in the same process, whose held snapshot the calling thread can read.

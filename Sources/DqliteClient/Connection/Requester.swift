@@ -38,6 +38,8 @@ struct Requester: Sendable {
     var turn: TurnTransaction?
     /// See ``OutgoingRequest/ending``.
     var ending: OutgoingRequest.Ending?
+    /// See ``OutgoingRequest/mayBlock``.
+    var mayBlock = false
 
     private func submit(_ request: OutgoingRequest, reply: Reply) {
         if let turn { turn.submit(request, reply: reply) } else { self.link.submit(request, reply: reply) }
@@ -118,6 +120,10 @@ struct Requester: Sendable {
                 if let response = try? response.message(as: Message.Response.self) { onLate(response) }
             }
         }
+        return self.send(request, for: message)
+    }
+
+    func send<Message: RequestWithResponse>(_ request: OutgoingRequest, for message: Message) -> Pending<Message> {
         let completion = Completion<ReceivedResponse>(mayWrite: Message.mayWrite, onLate: request.onLate)
         self.submit(request, reply: .response(completion))
         return Pending(
@@ -199,13 +205,25 @@ struct Requester: Sendable {
         }
         // The envelope's timeout covers the whole result. The configuration's timeout is meant for nodes that do not
         // respond, not for programs that read slowly, so the envelope contains only the timeout of the call.
-        let (request, stream) = try self.makeStream(message, timeout: options.timeout, options, deadline: deadline)
+        var request = try self.makeRequest(
+            message, revision: message.lowestRevision, timeout: options.timeout, options, deadline: deadline)
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        var (whole, stream): (ByteBuffer?, ResponseStream?)
+        if self.mayBlock, case .rows(let rows)? = try await self.runDirectly(&request) {
+            whole = rows
+        } else {
+            stream = self.makeStream(for: &request)
+        }
         let rows = RowIterator(
             stream: stream, encoding: self.link.encoding, window: self.configuration.resultWindow,
             wantsDeclaredTypes: options.includesDeclaredTypes)
         rows.origin = origin
         rows.wantsDigest = options.context.wantsDigest
         if let job = RunningJob.current, self.link.encoding == .protobuf, !origin.query.onlyReads { rows.job = job }
+        guard let stream else {
+            try rows.begin(ResultPart(body: whole!, wireSize: 0))
+            return DqliteRowSequence(rows)
+        }
         // In the dqlite encoding, only the end of a write tells whether it has ended its transaction (rule 70).
         if self.sessionID != 0, !origin.query.onlyReads { stream.runToEnd() }
         self.submit(request, reply: .parts(stream))
@@ -221,16 +239,17 @@ struct Requester: Sendable {
         }
         origin.transaction?.opened(stream, of: origin.query)
         await self.link.yieldIfNeeded()
-        let columns = rows.columns ?? DqliteColumns(names: [])
-        let end = rows.end
-        return DqliteRowSequence(columns: columns, source: RowSource(rows), end: end)
+        return DqliteRowSequence(rows)
     }
 
     /// Sends a DumpRequest, and calls `body` with each part of each file.
     func dump(
         _ message: DumpRequest, options: DqliteCallOptions, _ body: (File) async throws(DqliteError) -> Void
     ) async throws(DqliteError) {
-        let (request, stream) = try self.makeStream(message, timeout: nil, options, deadline: nil)
+        var request = try self.makeRequest(
+            message, revision: message.lowestRevision, timeout: nil, options, deadline: nil)
+        if Task.isCancelled { throw DqliteError(.cancelled) }
+        let stream: ResponseStream = self.makeStream(for: &request)
         self.submit(request, reply: .parts(stream))
         defer { stream.cancel() }
         while case let parts = try await stream.next(), !parts.isEmpty {
@@ -245,24 +264,19 @@ struct Requester: Sendable {
         }
     }
 
-    private func makeStream<Message: RequestWithResponse>(
-        _ message: Message, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
-    ) throws(DqliteError) -> (OutgoingRequest, ResponseStream) {
-        var request = try self.makeRequest(
-            message, revision: message.lowestRevision, timeout: timeout, options, deadline: deadline)
-        if Task.isCancelled { throw DqliteError(.cancelled) }
-        let stream = ResponseStream(id: request.id, link: self.link, mayWrite: Message.mayWrite, reader: ReaderTask())
+    private func makeStream(for request: inout OutgoingRequest) -> ResponseStream {
+        let stream = ResponseStream(id: request.id, link: self.link, mayWrite: request.mayWrite, reader: ReaderTask())
         request.reader = stream.reader
-        return (request, stream)
+        return stream
     }
 
     /// Returns `nil` for a request that may wait forever.
-    private func timeLimit(_ options: DqliteCallOptions) -> Duration? {
+    func timeLimit(_ options: DqliteCallOptions) -> Duration? {
         options.context.awaitsChange ? nil : options.timeout ?? self.configuration.callTimeout
     }
 
     /// - Parameter timeout: The time limit in the envelope.
-    private func makeRequest<Message: RequestWithResponse>(
+    func makeRequest<Message: RequestWithResponse>(
         _ message: Message, revision: UInt8, timeout: Duration?, _ options: DqliteCallOptions, deadline: NIODeadline?
     ) throws(DqliteError) -> OutgoingRequest {
         // A request that closes its session does not wait for the earlier ones.
@@ -273,7 +287,8 @@ struct Requester: Sendable {
             deadline: deadline ?? self.timeLimit(options).map { self.link.now + TimeAmount(clamping: $0) },
             limitsAllParts: timeout != nil,
             sessionID: closes ? 0 : self.sessionID, closedSession: closes ? self.sessionID : 0,
-            isCleanup: closes || Message.kind == .finalize, ending: self.ending, task: ReaderTask.current)
+            isCleanup: closes || Message.kind == .finalize, ending: self.ending, mayBlock: self.mayBlock,
+            task: ReaderTask.current)
         (request.bytes, request.header, request.envelope) = try self.encode(
             message, id: request.id, revision: revision, timeout: timeout, options: options)
         return request

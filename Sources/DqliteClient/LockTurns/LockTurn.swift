@@ -62,7 +62,7 @@ final class LockTurn: @unchecked Sendable {
 
     /// Runs a statement of the current transaction. `completion` is not called if the turn ends first.
     func run(
-        _ statement: ReplayedStatement, _ state: inout LockTurns.State,
+        _ statement: ReplayedStatement, mayBlock: Bool, _ state: inout LockTurns.State,
         completion: @escaping @Sendable (ReplayedStatement, CopyResponse?, inout LockTurns.State) -> Void
     ) {
         let now: NIODeadline = self.eventLoop.now
@@ -72,7 +72,7 @@ final class LockTurn: @unchecked Sendable {
             self.response.timeMilliseconds &+ UInt64((now - self.start).nanoseconds / 1_000_000)
         self.busySince = now
         state.afterwards { [copy, statement] in
-            copy?.run(statement) { response in
+            copy?.run(statement, mayBlock: mayBlock) { response in
                 self.turns.change { state in
                     guard !self.isOver else { return }
                     self.stopWaiting()

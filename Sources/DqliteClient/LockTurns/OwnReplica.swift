@@ -22,7 +22,9 @@ package protocol OwnReplica: Sendable {
 package protocol PrivateCopy: Sendable {
     /// Runs a statement, and passes on its response, or `nil` if only the leader can run it. The copy is then
     /// of no further use.
-    func run(_ statement: ReplayedStatement, completion: @escaping @Sendable (CopyResponse?) -> Void)
+    ///
+    /// - Parameter mayBlock: Whether the statement may run on the calling thread if that is one for closures.
+    func run(_ statement: ReplayedStatement, mayBlock: Bool, completion: @escaping @Sendable (CopyResponse?) -> Void)
     /// Makes the next statement begin a new transaction.
     func endTransaction(keepingChanges: Bool)
     func close()

@@ -74,7 +74,7 @@ final class TurnTransaction: @unchecked Sendable {
             case .onCopy, .waiting: self.calls.append(call)
             }
             if request.closedSession != 0 { return self.endTurn(&state) }
-            guard case .waiting(let end) = self.phase else { return self.runNext(&state) }
+            guard case .waiting(let end) = self.phase else { return self.runNext(mayBlock: request.mayBlock, &state) }
             if request.ending != nil { return self.move(&state) }
             // Otherwise, the end of BEGIN ends the wait.
             guard let deadline = request.deadline, deadline < end else { return }
@@ -153,7 +153,8 @@ final class TurnTransaction: @unchecked Sendable {
         state.waiting[self.ticket] = self
     }
 
-    private func runNext(_ state: inout LockTurns.State) {
+    /// - Parameter mayBlock: Whether the caller is a task that only waits for a statement.
+    private func runNext(mayBlock: Bool = false, _ state: inout LockTurns.State) {
         guard case .onCopy(let turn) = self.phase, !self.isRunning else { return }
         while let call = self.calls.first {
             if let ending = call.request.ending { return self.end(with: ending, in: turn, &state) }
@@ -163,7 +164,7 @@ final class TurnTransaction: @unchecked Sendable {
             else { return turn.end(&state) }
             if call.reply.markSent() {
                 self.isRunning = true
-                return turn.run(statement, &state) { self.ran($0, $1, &$2) }
+                return turn.run(statement, mayBlock: mayBlock, &state) { self.ran($0, $1, &$2) }
             }
             self.calls.removeFirst()
         }

@@ -39,10 +39,10 @@ public struct DqliteRowSequence: AsyncSequence, Sendable {
     /// The node's report on a statement without columns, such as COMMIT.
     private(set) var end: StatementEnd?
 
-    init(columns: DqliteColumns, source: RowSource, end: StatementEnd? = nil) {
-        self.columns = columns
-        self.end = end
-        self.source = .stream(source)
+    init(_ rows: sending RowIterator) {
+        self.columns = rows.columns ?? DqliteColumns(names: [])
+        self.end = rows.end
+        self.source = .stream(RowSource(rows))
     }
 
     init(_ result: RowMemory) {

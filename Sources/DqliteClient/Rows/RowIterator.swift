@@ -50,7 +50,8 @@ struct RowOrigin: Sendable {
 
 /// Reads the rows of a result. Only one task can use it at a time. Releasing it before the end drops the rest.
 final class RowIterator {
-    private let stream: ResponseStream
+    /// This is `nil` if the first part is the whole result.
+    private let stream: ResponseStream?
     private var reader: RowReader
     private var parts: ArraySlice<ResultPart> = []
     private var current: ResultPart?
@@ -70,7 +71,7 @@ final class RowIterator {
     /// Called once, with the error if the query fails.
     var onEnd: (@Sendable ((any Error)?) -> Void)?
 
-    init(stream: ResponseStream, encoding: WireEncoding, window: Int, wantsDeclaredTypes: Bool = false) {
+    init(stream: ResponseStream?, encoding: WireEncoding, window: Int, wantsDeclaredTypes: Bool = false) {
         self.stream = stream
         self.reader = RowReader(encoding: encoding, wantsDeclaredTypes: wantsDeclaredTypes)
         // Report often enough that the node does not have to pause, but do not wake the event loop for each part.
@@ -79,13 +80,13 @@ final class RowIterator {
 
     deinit {
         self.onEnd?(nil)
-        if !self.isAtEnd { self.stream.cancel() }
+        if !self.isAtEnd { self.stream?.cancel() }
     }
 
     var columns: DqliteColumns? { self.reader.columns }
 
     /// Whether the whole result has arrived.
-    var hasAllRows: Bool { self.stream.hasSucceeded }
+    var hasAllRows: Bool { self.stream?.hasSucceeded ?? true }
 
     /// The node's report on a statement without columns. Use this directly after ``begin()``.
     var end: StatementEnd? {
@@ -133,7 +134,7 @@ final class RowIterator {
         try self.begin(part)
     }
 
-    private func begin(_ part: ResultPart) throws(DqliteError) {
+    func begin(_ part: ResultPart) throws(DqliteError) {
         self.current = part
         try self.checked { reader throws(WireError) in try reader.begin(part.body) }
         if self.wantsDigest { self.digest = try self.checked { _ throws(WireError) in try Self.digest(in: part.body) } }
@@ -155,12 +156,12 @@ final class RowIterator {
     }
 
     /// Records the current task as the reader.
-    func noteReader() { self.stream.reader.note() }
+    func noteReader() { self.stream?.reader.note() }
 
     private func receive() async throws(DqliteError) {
         if self.consumed > 0 { self.report() }
         do throws(DqliteError) {
-            self.parts = try await self.stream.next()[...]
+            self.parts = try await self.stream?.next()[...] ?? []
         } catch {
             self.isAtEnd = true
             self.onEnd.take()?(error)
@@ -181,7 +182,7 @@ final class RowIterator {
     }
 
     private func report() {
-        self.stream.consumed(self.consumed)
+        self.stream?.consumed(self.consumed)
         self.consumed = 0
     }
 
@@ -193,7 +194,7 @@ final class RowIterator {
         } catch {
             self.isAtEnd = true
             let violation = DqliteError.protocolViolation("\(error)", underlying: error)
-            self.stream.violation(violation)
+            self.stream?.violation(violation)
             self.onEnd.take()?(violation)
             throw self.within(violation)
         }

@@ -13,7 +13,9 @@ package final class ClosureExecutor: TaskExecutor {
         var jobs = CircularBuffer<UnownedJob>()
         /// The semaphores of the idle threads. The last one has run most recently.
         var idleThreads: [DispatchSemaphore] = []
-        var threads = 1
+        /// The number of threads that are neither idle nor lent.
+        var runningThreads = 1
+        var lentThreads = 0
         /// Whether a thread was started or woken, and has not looked for a job yet.
         var isWaking = true
     }
@@ -21,6 +23,9 @@ package final class ClosureExecutor: TaskExecutor {
     /// Closures also compute before they have the lock, and in child tasks, so they need all processors. With twice as
     /// many threads, such child tasks were a tenth slower.
     package static let maximumThreads: Int = max(2, System.coreCount)
+
+    /// The number of statements that may run on the executor's threads at a time.
+    package static let maximumLentThreads: Int = 64
 
     /// The executor of all clients' transactions.
     static let forTransactions = ClosureExecutor.start()
@@ -34,7 +39,7 @@ package final class ClosureExecutor: TaskExecutor {
     /// Returns `nil` if the system cannot create the first thread.
     private static func start() -> ClosureExecutor? {
         let executor = ClosureExecutor()
-        return startThread { executor.work() } ? executor : nil
+        return executor.addThread() ? executor : nil
     }
 
     /// Runs `body` and its child tasks on an executor, unless the task already prefers one. `body` stays on the
@@ -58,6 +63,28 @@ package final class ClosureExecutor: TaskExecutor {
 
     @concurrent private static func leaveThread() async { await Task.yield() }
 
+    /// Lets the calling thread run a statement, however long that takes (rule 96). Another thread runs jobs meanwhile.
+    ///
+    /// - Returns: The executor for ``takeBackThread()``, or `nil` if this is none of its threads, or too many are lent.
+    @inline(never) package static func lendThread() -> ClosureExecutor? {
+        guard let executor = self.current.currentValue else { return nil }
+        let (isLent, thread): (Bool, DispatchSemaphore?) = executor.state.withLock { state in
+            guard state.lentThreads < Self.maximumLentThreads else { return (false, nil) }
+            state.lentThreads += 1
+            state.runningThreads -= 1
+            return (true, executor.findThread(&state))
+        }
+        thread?.signal()
+        return isLent ? executor : nil
+    }
+
+    package func takeBackThread() {
+        self.state.withLock { state in
+            state.lentThreads -= 1
+            state.runningThreads += 1
+        }
+    }
+
     package func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         let thread: DispatchSemaphore? = self.state.withLock { state in
@@ -72,18 +99,16 @@ package final class ClosureExecutor: TaskExecutor {
     /// Only one thread wakes at a time, and wakes the next one if jobs are left. A group commit resumes many short jobs
     /// at once, for which waking all threads would cost more than it saves.
     private func findThread(_ state: inout State) -> DispatchSemaphore? {
-        guard !state.jobs.isEmpty, !state.isWaking else { return nil }
-        if let thread = state.idleThreads.popLast() {
-            state.isWaking = true
-            return thread
-        }
+        guard !state.jobs.isEmpty, !state.isWaking, state.runningThreads < Self.maximumThreads else { return nil }
+        let thread: DispatchSemaphore? = state.idleThreads.popLast()
         // If no further thread starts, the job waits for one of the others.
-        if state.threads < Self.maximumThreads, startThread({ self.work() }) {
-            state.threads += 1
-            state.isWaking = true
-        }
-        return nil
+        guard thread != nil || self.addThread() else { return nil }
+        state.runningThreads += 1
+        state.isWaking = true
+        return thread
     }
+
+    private func addThread() -> Bool { startThread(stackSize: stackSizeForSQL) { self.work() } }
 
     private func work() {
         Self.current.currentValue = self
@@ -92,7 +117,10 @@ package final class ClosureExecutor: TaskExecutor {
         while true {
             let (job, next): (UnownedJob?, DispatchSemaphore?) = self.state.withLock { state in
                 if hasWoken { state.isWaking = false }
-                if let job = state.jobs.popFirst() { return (job, self.findThread(&state)) }
+                if state.runningThreads <= Self.maximumThreads, let job = state.jobs.popFirst() {
+                    return (job, self.findThread(&state))
+                }
+                state.runningThreads -= 1
                 state.idleThreads.append(semaphore)
                 return (nil, nil)
             }

@@ -19,6 +19,7 @@ extension DqliteTransaction {
     /// Waits for a permit, calls `send`, and records what the response means for the transaction.
     func run<Value: StatementResult>(
         _ query: DqliteQuery, as role: Role, _ options: DqliteCallOptions,
+        isolation: isolated (any Actor)? = #isolation,
         _ send: (Requester) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
         var requester: Requester = self.connection.requester(inTransaction: self.state.snapshot == nil)
@@ -41,6 +42,10 @@ extension DqliteTransaction {
         }
         defer { self.state.scheduler.release() }
         if !role.contains(.cleanup) { try self.state.check(self.scopes.last) }
+        // A statement must not keep an actor from its other calls.
+        requester.mayBlock =
+            isolation == nil && self.state.snapshot == nil && requester.link.encoding == .protobuf
+            && ClosureExecutor.isCurrent
         self.state.begin(query)
         do throws(DqliteError) {
             let value: Value = try await send(requester)
@@ -100,7 +105,7 @@ extension DqliteTransaction {
         let id: TransactionQueue.ScopeID = TransactionState.makeID()
         let savepoint: String? = options.context.kind == .write ? self.state.makeSavepoint() : nil
         inner.scopes = Self.scopesOfTask.filter { !self.scopes.contains($0) } + self.scopes + [id]
-        try await inner.open(id, savepoint, canBeShared: !options.context.excludesOtherTasks, file, line)
+        try await inner.open(id, savepoint, file, line)
         let end: Result<Value, any Error> = await Result.of {
             let value: Value = try await Self.$scopesOfTask.bind(inner.scopes) { try await body(inner) }
             if Task.isCancelled { throw DqliteError(.cancelled, file: file, line: line).within(self.state) }
@@ -119,13 +124,13 @@ extension DqliteTransaction {
     }
 
     private func open(
-        _ id: TransactionQueue.ScopeID, _ savepoint: String?, canBeShared: Bool, _ file: String, _ line: Int
+        _ id: TransactionQueue.ScopeID, _ savepoint: String?, _ file: String, _ line: Int
     ) async throws(DqliteError) {
         let query = DqliteQuery(unsafeSQL: "SAVEPOINT \(savepoint ?? "")", isReadOnly: savepoint == nil)
         do throws(DqliteError) {
             _ = try await self.run(query, as: .boundary, .defaults) { requester async throws(DqliteError) in
                 if savepoint != nil { _ = try await self.connection.send(query, with: requester) }
-                self.state.scheduler.change { $0.open(id, isReadOnly: savepoint == nil, canBeShared: canBeShared) }
+                self.state.scheduler.change { $0.open(id, isReadOnly: savepoint == nil, now: requester.link.now) }
                 return EmptyResponse()
             }
         } catch {
@@ -145,19 +150,14 @@ extension DqliteTransaction {
         do throws(DqliteError) {
             _ = try await self.run(query, as: [.boundary, .cleanup], .defaults) { requester async throws(DqliteError) in
                 try self.state.check()
-                // RELEASE also ends all savepoints that were opened later, and ROLLBACK TO also undoes the writes of
-                // other tasks. If other tasks have worked within this savepoint, it therefore stays open until COMMIT.
-                // If it has to be undone, the only safe way is to roll back the whole transaction.
-                if self.state.scheduler.change({ $0.isAlone(id) }) {
-                    _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
-                    self.state.noteRelease(of: savepoint)
-                } else if undoing {
+                guard self.state.scheduler.change({ $0.canUndo(id) }) else {
                     throw DqliteError(
                         .transactionEnded,
-                        reason: "a nested write has failed after other tasks had read or written within it, so the "
-                            + "whole transaction is rolled back; they wait for it only up to a second without a "
-                            + "statement, and up to their timeout in all")
+                        reason: "a nested write has failed while a task that it had started was still writing, so the "
+                            + "whole transaction is rolled back; wait for that task")
                 }
+                _ = try await self.connection.send(query, with: requester, ignoringCancellation: true)
+                self.state.noteRelease(of: savepoint)
                 return EmptyResponse()
             }
         } catch {

@@ -10,10 +10,8 @@
 /// so that a rollback does not undo their changes too. Tasks that the nested closure starts do not wait. Their writes
 /// belong to its savepoint, even if they use the outer transaction.
 ///
-/// Keep such nested closures fast. To avoid a deadlock, the other tasks stop waiting when the nested closure runs no
-/// statement for a second, or when they have waited for their whole timeout. Their statements then run inside the
-/// savepoint, which can no longer roll back alone if they write, or read after it has written. During a nested `read`,
-/// their writes keep waiting, and can time out.
+/// A nested closure must therefore not wait for a statement of a task that was started outside of it. That statement
+/// fails at its timeout.
 ///
 /// ### Failures that end a transaction
 ///
@@ -24,7 +22,6 @@
 ///   out, or is still running a second after its task was canceled. With the dqlite encoding, it happens as soon as any
 ///   statement times out or is canceled before its first rows.
 /// - The SQL or the schema asks for it, as with `INSERT OR ROLLBACK`.
-/// - A savepoint fails after other tasks have written inside it, or may have read its changes.
 /// - The outer closure returns, or a nested one throws, while a `Task` that it has started is still in a nested
 ///   `write`.
 public struct DqliteTransaction: DqliteQueryable {
@@ -72,9 +69,7 @@ public struct DqliteTransaction: DqliteQueryable {
     /// Runs `body` in a savepoint. If `body` throws or the task is canceled, only the changes of `body` are rolled
     /// back, and the transaction continues if its closure catches the error.
     ///
-    /// The statements of other tasks wait until `body` has ended, unless it runs no statement for a second. If they
-    /// have written or read its changes meanwhile, or if a write is interrupted, an error of `body` ends the whole
-    /// transaction.
+    /// The statements of other tasks wait until `body` has ended. If a write is interrupted, the whole transaction ends.
     ///
     /// - Parameters:
     ///   - mode: Ignored, because the transaction has already begun.

@@ -3,9 +3,8 @@ import NIOCore
 /// Decides when the tasks of a transaction may send their requests (rule 70).
 ///
 /// A *scope* is a nested `write` or `read`. Its savepoint or its `query_only` applies to the whole session, so the
-/// requests of other tasks wait for its end. But the scope may itself be waiting for one of these tasks, which would be
-/// a deadlock. If it sends nothing for a while, or does not end, it therefore becomes *shared*, and the other tasks run
-/// within it. Once they have written there, or have read its changes, it can no longer be undone alone.
+/// requests of other tasks wait for its end. If the scope is itself waiting for one of these tasks, that task fails at
+/// its timeout.
 struct TransactionQueue {
     typealias ScopeID = UInt64
 
@@ -31,23 +30,12 @@ struct TransactionQueue {
     private struct Scope {
         let id: ScopeID
         var isReadOnly = false
-        /// This is `false` for the client's own savepoints, which wait for no other task.
-        var canBeShared = true
-        /// Whether the requests of other tasks no longer wait.
-        var isShared = false
-        /// Whether other tasks have written within the scope, or may have read its changes.
-        var hasDependents = false
-        var hasWrites = false
-        /// Whether a read of another task may be in flight. A write that gets its permit later can overtake it.
-        var isBeingRead = false
-        /// When the scope was first seen to hold up a request.
-        var blocksSince: NIODeadline?
+        var start: NIODeadline = .distantPast
+        /// Whether its closure has failed while tasks that it had started could still write within it.
+        var isDisowned = false
         /// The requests for which this is the innermost open scope.
         var waiting: ArraySlice<Waiter> = []
     }
-
-    /// How long a scope may send nothing before it is shared, unless that takes half of a waiting request's timeout.
-    private static let patience: TimeAmount = .seconds(1)
 
     /// The number of requests that may be in flight.
     private let width: Int
@@ -99,45 +87,32 @@ struct TransactionQueue {
 
     private mutating func grant(_ request: Request) -> Bool {
         guard !self.runsAlone, self.running < (request.runsAlone ? 1 : self.width) else { return false }
-        let others: [Int] = (1..<self.scopes.count).filter { !request.scopes.contains(self.scopes[$0].id) }
-        for index in others {
-            guard self.scopes[index].isShared, request.onlyReads || !self.scopes[index].isReadOnly else { return false }
-        }
-        for index in 1..<self.scopes.count { self.note(request, within: index, isOwn: !others.contains(index)) }
+        guard self.obstacle(to: request) == nil else { return false }
         self.running += 1
         self.runsAlone = request.runsAlone
         return true
     }
 
-    private mutating func note(_ request: Request, within index: Int, isOwn: Bool) {
-        if self.running == 0 { self.scopes[index].isBeingRead = false }
-        if !request.onlyReads {
-            self.scopes[index].hasWrites = true
-            if !isOwn || self.scopes[index].isBeingRead { self.scopes[index].hasDependents = true }
-        } else if !isOwn, !request.runsAlone {
-            self.scopes[index].isBeingRead = true
-            if self.scopes[index].hasWrites { self.scopes[index].hasDependents = true }
-        }
+    /// Returns the oldest open scope of another task.
+    private func obstacle(to request: Request) -> Int? {
+        self.scopes.indices.dropFirst().first { !request.scopes.contains(self.scopes[$0].id) }
     }
 
     // MARK: Scopes
 
-    mutating func open(_ id: ScopeID, isReadOnly: Bool, canBeShared: Bool = true) {
-        self.scopes.append(Scope(id: id, isReadOnly: isReadOnly, canBeShared: canBeShared))
+    mutating func open(_ id: ScopeID, isReadOnly: Bool, now: NIODeadline) {
+        self.scopes.append(Scope(id: id, isReadOnly: isReadOnly, start: now))
     }
 
-    /// Returns `true` if no other task depends on the savepoint of a scope, or has an open savepoint within it.
-    func isAlone(_ id: ScopeID) -> Bool {
-        let innermost: Scope? = self.scopes.last { !$0.isReadOnly }
-        return innermost?.id == id && innermost?.hasDependents == false
-    }
+    /// Returns `true` if the rollback of a scope would undo no write of a task that may continue.
+    func canUndo(_ id: ScopeID) -> Bool { self.scopes.contains { $0.id == id && !$0.isDisowned } }
 
     /// Records that the closure of a scope has failed. Tasks that it has started may still have writes waiting. These
     /// would succeed within the savepoint, and then be undone with it, so the scope can no longer be undone alone.
     mutating func disown(_ id: ScopeID) {
         guard let index = self.scopes.firstIndex(where: { $0.id == id }) else { return }
         let awaitsWrite: Bool = self.scopes[index].waiting.contains { !$0.request.onlyReads && !$0.completion.isOver }
-        if awaitsWrite || !self.isAlone(id) { self.scopes[index].hasDependents = true }
+        self.scopes[index].isDisowned = awaitsWrite || self.scopes[(index + 1)...].contains { !$0.isReadOnly }
     }
 
     mutating func close(_ id: ScopeID) {
@@ -154,40 +129,27 @@ struct TransactionQueue {
 
     // MARK: Time
 
-    /// Returns when ``expire(now:)`` next has to look at a request.
-    func nextCheck(of waiter: Waiter, now: NIODeadline) -> NIODeadline {
-        let (sharing, end) = self.deadlines(of: waiter)
-        return min(end, sharing > now ? sharing : now + Self.patience)
+    /// Returns when a request times out, unless the queue moves before.
+    func deadline(of waiter: Waiter) -> NIODeadline {
+        // A scope that polls for a row of the waiting task keeps sending requests, so these do not count.
+        let progress: NIODeadline = self.obstacle(to: waiter.request).map { self.scopes[$0].start } ?? self.lastMove
+        return (waiter.limitsWholeWait ? waiter.arrival : max(waiter.arrival, progress)) + waiter.timeout
     }
 
-    /// Shares the scopes that hold up requests for nothing, and removes the requests that have timed out.
-    mutating func expire(now: NIODeadline) -> (late: [Completion<Void>], nextCheck: NIODeadline?) {
-        var (late, next): ([Completion<Void>], NIODeadline?) = ([], nil)
+    /// Removes the requests that have timed out. Tells for each whether it has waited for a scope.
+    mutating func expire(now: NIODeadline) -> (late: [(Completion<Void>, forScope: Bool)], nextCheck: NIODeadline?) {
+        var (late, next): ([(Completion<Void>, forScope: Bool)], NIODeadline?) = ([], nil)
         for home in self.scopes.indices {
             for waiter in exchange(&self.scopes[home].waiting, with: []) where !waiter.completion.isOver {
-                let (sharing, end) = self.deadlines(of: waiter)
-                for index in self.scopes.indices.dropFirst(home + 1) where self.scopes[index].canBeShared {
-                    let since: NIODeadline = self.scopes[index].blocksSince ?? now
-                    let isIdle: Bool = sharing <= now && self.running == 0
-                    // A scope that polls for a row that another task will write is never idle, but is waiting too.
-                    let isEndless: Bool = max(since, waiter.arrival) + waiter.timeout <= now
-                    self.scopes[index].blocksSince = since
-                    if isIdle || isEndless { self.scopes[index].isShared = true }
-                }
+                let end: NIODeadline = self.deadline(of: waiter)
                 if end <= now {
-                    late.append(waiter.completion)
+                    late.append((waiter.completion, self.obstacle(to: waiter.request) != nil))
                 } else {
                     self.scopes[home].waiting.append(waiter)
-                    next = min(next ?? .distantFuture, self.nextCheck(of: waiter, now: now))
+                    next = min(next ?? end, end)
                 }
             }
         }
         return (late, next)
-    }
-
-    private func deadlines(of waiter: Waiter) -> (sharing: NIODeadline, end: NIODeadline) {
-        let start: NIODeadline = max(waiter.arrival, self.lastMove)
-        let end: NIODeadline = (waiter.limitsWholeWait ? waiter.arrival : start) + waiter.timeout
-        return (start + min(Self.patience, .nanoseconds(waiter.timeout.nanoseconds / 2)), end)
     }
 }

@@ -41,7 +41,7 @@ final class TransactionScheduler: Sendable {
                 timeout: timeout.map { TimeAmount(clamping: $0) } ?? .nanoseconds(.max),
                 limitsWholeWait: limitsWholeWait)
             state.queue.add(waiter)
-            self.setTimer(at: state.queue.nextCheck(of: waiter, now: waiter.arrival), &state)
+            self.setTimer(at: state.queue.deadline(of: waiter), &state)
             return (waiter.completion, state.results)
         }
         // The request cannot run before these results have ended.
@@ -113,18 +113,21 @@ final class TransactionScheduler: Sendable {
 
     private func timerFired(_ time: NIODeadline) {
         let now: NIODeadline = max(time, self.link.now)
-        let late: [Completion<Void>] = self.state.withLock { state in
+        let late: [(Completion<Void>, forScope: Bool)] = self.state.withLock { state in
             if state.timer == time { state.timer = nil }
             let (late, next) = state.queue.expire(now: now)
             // Requests of a burst are due at nearly the same time, so do not search the queue for each of them.
             self.setTimer(at: next.map { max($0, now + .milliseconds(10)) }, &state)
             return late
         }
-        let error = DqliteError(
-            .deadlineExceeded,
-            reason: "the statement waited for an earlier statement, an unread result, or a nested closure of its "
-                + "transaction")
-        for permit in late { permit.complete(.failure(self.explainingTimeout(error))) }
+        for (permit, forScope) in late {
+            let reason: String =
+                forScope
+                ? "the statement waited for another task's nested write or read in its transaction; such a closure "
+                    + "must not wait for a statement of a task that was started outside of it"
+                : "the statement waited for an earlier statement or an unread result of its transaction"
+            permit.complete(.failure(self.explainingTimeout(DqliteError(.deadlineExceeded, reason: reason))))
+        }
         self.change { _ in }
     }
 }

@@ -38,9 +38,6 @@ struct NestingLimit {
     /// The maximum number of SELECTs in a statement. A UNION of 500 SELECTs, which is SQLite's own limit, counts as
     /// 999.
     static let maximumSelects = 1100
-    /// The size of the stack of a thread that runs SQL, in bytes. SQLite 3.54 uses up to 75 MB for the SELECTs of
-    /// views, and 125 MB for 2,000 generated columns that depend on each other.
-    static let stackSize = 256 << 20
     /// The stack that SQLite may have used, in bytes, when it asks the authorizer. This limits the nesting of triggers
     /// and of foreign keys with actions, which SQLite compiles recursively too.
     static let maximumStackDepth = 2 << 20

@@ -12,6 +12,8 @@ enum SliceThread {
     case lane
     /// The caller's thread, while it keeps the lane from running anything else; see ``Lane/enter()``.
     case callerInLane
+    /// The same for a thread that may run whatever the lane's own thread would; see ``RequestContext/lendsThread``.
+    case lentToLane
     /// A thread that reports a commit, or that this node is still the leader. It sends responses, but runs no SQL.
     case completion
 }

@@ -15,6 +15,7 @@ extension StatementRunner {
         if self.holdsWriteLock {
             switch thread {
             case .lane: return nil
+            case .lentToLane: return self.isWritingInTransaction ? nil : .lane
             case .callerInLane:
                 // Only a statement that has begun on this thread gets here with its rows.
                 if case .rows = execution.stage { return nil }
@@ -27,7 +28,7 @@ extension StatementRunner {
         case .preparation:
             return execution.run.statement?.traits.contains(.isTransactionControl) ?? true ? nil : .pool(.query)
         // Reads must not delay writers or the caller. Short ones do not get here; see ``ImmediateRead``.
-        case .lane, .callerInLane, .completion, .caller: return .pool(.query)
+        case .lane, .callerInLane, .lentToLane, .completion, .caller: return .pool(.query)
         }
     }
 
@@ -38,13 +39,22 @@ extension StatementRunner {
         self.database.lane.assertIsRunning(file: file, line: line)
     }
 
+    /// The role in which the caller's thread can run the next statement in the lane, or `nil` if it cannot.
+    var callerInLane: SliceThread? {
+        if self.running.context.lendsThread, self.isWritingInTransaction { return .lentToLane }
+        return self.isBriefInTransaction ? .callerInLane : nil
+    }
+
+    /// Whether the lane has admitted the open transaction, whose statements then need not wait for anything there.
+    private var isWritingInTransaction: Bool { self.isInTransaction && self.overlay?.connection.isWriting == true }
+
     /// Whether the next statement inserts, selects, or updates one row in an open transaction, so that the caller's
     /// thread can run it if it passes ``passesTrial()``.
     ///
     /// A write cannot be stopped and then run again, because SQLite rolls back the whole transaction after some errors.
     /// The caller's thread therefore runs only statements that are certain to be brief. Only the few pages to which a
     /// write adds data can delay it, if they are not in memory. After such a delay, the next run is in the lane.
-    var isBriefInTransaction: Bool {
+    private var isBriefInTransaction: Bool {
         guard let execution, case .ready = execution.stage, execution.run.view == .overlay, self.isInTransaction,
             execution.size <= Connection.maximumBriefValueSize, let connection = self.overlay?.connection,
             connection.definitions?.allowsBriefWrites != false, connection.indexes?.areChecked == true,
@@ -126,7 +136,7 @@ extension StatementRunner {
             return try self.found(statement, tail: sql.count, on: .overlay)
         }
         switch thread {
-        case .caller, .lane, .callerInLane, .completion: return .needsPool
+        case .caller, .lane, .callerInLane, .lentToLane, .completion: return .needsPool
         case .pool, .ending, .preparation: break
         }
         if kind == .querySQL, SQLText.isBlank(sql, from: offset) { throw Self.emptyStatement }
@@ -182,7 +192,7 @@ extension StatementRunner {
             return try self.found(found, tail: 0, on: view)
         }
         switch thread {
-        case .caller, .lane, .callerInLane, .completion: return .needsPool
+        case .caller, .lane, .callerInLane, .lentToLane, .completion: return .needsPool
         case .pool, .ending, .preparation: break
         }
         let connection = try self.use(view)

@@ -212,6 +212,8 @@ final class StatementRunner: @unchecked Sendable {
             end = .finished(.failure(error))
         }
         self.readMeter()
+        // Only the lane's own thread proposes commits.
+        if case .lentToLane = thread, !self.isInTransaction { self.database.lane.wake() }
         if let clockReads, clockReads != rp_clock_reads() { self.snapshot.noteReadOfTime() }
         // Return the reader only now, because its statements were still in use until here.
         if execution.run.view == .overlay {

@@ -278,7 +278,7 @@ final class WorkerPool: @unchecked Sendable {
         if !self.startWorker() { self.threadCount -= 1 }
     }
 
-    private func startWorker() -> Bool { startThread(stackSize: NestingLimit.stackSize) { self.work() } }
+    private func startWorker() -> Bool { startThread(stackSize: stackSizeForSQL) { self.work() } }
 
     private func work() {
         self.condition.lock()

@@ -65,7 +65,8 @@ struct TurnCluster: Sendable {
         var configuration = DqliteClientConfiguration(seeds: self.cluster.addresses, database: self.leader.name)
         configuration.callTimeout = .seconds(60)
         configuration.connection.encoding = encoding
-        configuration.preferredReader = zip(self.cluster.ids, self.cluster.addresses).first { $0.0 == reader?.status?.id }?.1
+        configuration.preferredReader =
+            zip(self.cluster.ids, self.cluster.addresses).first { $0.0 == reader?.status?.id }?.1
         configuration.connection.dial = { [delay] address, eventLoop in
             let address = DqliteAddress(address)!
             return delay.add(to: ClientBootstrap(group: eventLoop).connect(host: address.host!, port: address.port!))

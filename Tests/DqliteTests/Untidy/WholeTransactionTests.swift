@@ -59,93 +59,53 @@ struct WholeTransactionTests {
         }
     }
 
-    @Test(arguments: [false, true]) func savepointCanWaitForAnotherTask(fails: Bool) async throws {
-        try await Route.ownNode.with { client, witness async throws in
-            let (start, starter) = AsyncStream.makeStream(of: Void.self)
-            do {
-                try await client.write { transaction in
-                    let other = Task {
-                        for await _ in start {}
-                        try await transaction.write { try await $0.add(1) }
-                    }
-                    try? await transaction.write { savepoint in
-                        starter.finish()
-                        try await other.value
-                        try await savepoint.add(fails ? 1 : 2)
-                    }
-                }
-                #expect(!fails)
-            } catch let error as DqliteError {
-                #expect(fails && error.code == .transactionEnded && !error.canBeRetried)
-            }
-            #expect(try await witness.numbers() == (fails ? [] : [1, 2]))
-        }
-    }
-
     @Test(arguments: Route.writing, [false, true])
-    func readOfAnUndoneSavepointIsNeverCommitted(route: Route, readsChange: Bool) async throws {
+    func otherTaskWaitsForAnIdleSavepoint(route: Route, writes: Bool) async throws {
         try await route.with { client, witness async throws in
-            try await client.add(0)
             let (start, starter) = AsyncStream.makeStream(of: Void.self)
-            do {
-                try await client.write { transaction in
-                    let balance = Task {
-                        for await _ in start {}
-                        return try await transaction.numbers()[0]
-                    }
-                    try? await transaction.write { savepoint in
-                        if readsChange { try await savepoint.execute("UPDATE t SET n = n + 100") }
-                        starter.finish()
-                        _ = try await balance.value
-                        try await savepoint.add(5)
-                        throw ProgramError()
-                    }
-                    try await transaction.execute("UPDATE t SET n = \(try await balance.value - 10)")
-                }
-                #expect(!readsChange)
-            } catch let error as DqliteError {
-                #expect(readsChange && error.code == .transactionEnded && error.outcome == .notCommitted)
-            }
-            #expect(try await witness.numbers() == (readsChange ? [0] : [-10]))
-        }
-    }
-
-    @Test func nestedReadThatOutlastsAnotherStillCannotWrite() async throws {
-        try await Route.ownNode.with { client, witness async throws in
-            let begun = Atomic(0)
-            let ended = Atomic(0)
             try await client.write { transaction in
-                try await inTasks(2) { _ in
-                    try await transaction.read { nested in
-                        let earlier = begun.add(1, ordering: .relaxed).oldValue
-                        try await eventually { begun.load(ordering: .relaxed) == 2 }
-                        try await eventually { ended.load(ordering: .relaxed) == earlier }
-                        if earlier == 1 { try? await nested.add(1) }
-                    }
-                    ended.add(1, ordering: .relaxed)
+                let other = Task {
+                    for await _ in start {}
+                    if writes { try await transaction.add(1) }
+                    return try await transaction.numbers()
                 }
-                try await transaction.add(2)
+                try? await transaction.write { savepoint in
+                    try await savepoint.add(2)
+                    starter.finish()
+                    try await Task.sleep(for: .milliseconds(1500))
+                    throw ProgramError()
+                }
+                let seen = try await other.value
+                #expect(seen == (writes ? [1] : []))
             }
-            #expect(try await witness.numbers() == [2])
+            #expect(try await witness.numbers() == (writes ? [1] : []))
         }
     }
 
-    @Test func savepointCanPollForTheRowOfAnotherTask() async throws {
+    @Test(arguments: [false, true]) func taskForWhichASavepointWaitsFailsWithTheCause(polls: Bool) async throws {
         try await Route.ownNode.with(callTimeout: .seconds(2)) { client, witness async throws in
-            let isOpen = Atomic(false)
+            let (start, starter) = AsyncStream.makeStream(of: Void.self)
+            let hasFailed = Atomic(false)
             try await client.write { transaction in
                 try await inTasks(2) { number in
                     guard number == 0 else {
-                        try await eventually { isOpen.load(ordering: .relaxed) }
-                        return try await transaction.add(1)
+                        for await _ in start {}
+                        let error = await #expect(throws: DqliteError.self) { try await transaction.add(1) }
+                        #expect(error?.code == .deadlineExceeded && error?.outcome == .notCommitted)
+                        #expect(error?.description.contains("another task's nested write or read") == true)
+                        return hasFailed.store(true, ordering: .relaxed)
                     }
                     try await transaction.write { savepoint in
-                        isOpen.store(true, ordering: .relaxed)
-                        try await eventually { try await savepoint.numbers() == [1] }
+                        starter.finish()
+                        try await eventually {
+                            if polls { _ = try await savepoint.numbers() }
+                            return hasFailed.load(ordering: .relaxed)
+                        }
+                        try await savepoint.add(2)
                     }
                 }
             }
-            #expect(try await witness.numbers() == [1])
+            #expect(try await witness.numbers() == [2])
         }
     }
 

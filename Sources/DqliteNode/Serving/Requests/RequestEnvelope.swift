@@ -125,10 +125,7 @@ package struct RequestEnvelope: Sendable {
     }
 
     /// The time limit, or `nil` if there is none.
-    var timeout: Duration? {
-        let milliseconds = self.header.timeoutMilliseconds
-        return milliseconds == 0 ? nil : .milliseconds(Int64(clamping: milliseconds))
-    }
+    var timeout: Duration? { self.header.timeout }
 
     /// The reason why this node cannot run the request, or `nil` if it can.
     var unsupported: String? {
@@ -168,5 +165,12 @@ package struct RequestEnvelope: Sendable {
         } catch {
             throw .malformed("\(error)")
         }
+    }
+}
+
+extension RequestHeader {
+    /// The time limit, or `nil` if there is none.
+    package var timeout: Duration? {
+        self.timeoutMilliseconds == 0 ? nil : .milliseconds(Int64(clamping: self.timeoutMilliseconds))
     }
 }

@@ -149,7 +149,7 @@ package struct RequestScheduler {
         guard self.sessions[id] != nil || self.sessions.count < self.limits.sessionsPerConnection else {
             return .reject(.busy("the connection has \(self.sessions.count) sessions; close one"))
         }
-        guard self.sessions[id]?.running != nil else {
+        guard self.sessions[id]?.running ?? job.id != job.id else {
             self.sessions[id, default: Session()].running = job.id
             return .run(self.add(job, .running(.session(id))), .session(id))
         }
@@ -176,6 +176,29 @@ package struct RequestScheduler {
     /// Returns the request with an ID, or `nil` if it has ended.
     package func job(id: UInt64) -> Job? { self.jobs[id] }
 
+    // MARK: Direct statements
+
+    /// Reserves an idle session for a statement that is no request yet. Other requests wait. Either pass the statement
+    /// to ``received(_:now:)`` later, or call ``release(_:)``.
+    package mutating func reserve(_ session: UInt64, for id: UInt64) -> Bool {
+        guard let index = self.sessions.index(forKey: session), self.sessions.values[index].running == nil else {
+            return false
+        }
+        self.sessions.values[index].running = id
+        return true
+    }
+
+    /// Returns the ID of the request or the direct statement that runs in a session.
+    package func running(in session: UInt64) -> UInt64? { self.sessions[session]?.running }
+
+    /// Frees a session whose request or direct statement has ended, and returns the request that runs in it now.
+    package mutating func release(_ session: UInt64) -> Job? {
+        let index = self.sessions.index(forKey: session)!
+        let next: UInt64? = self.sessions.values[index].waiting.popFirst()
+        self.sessions.values[index].running = next
+        return next.map { self.start($0, in: .session(session)) }
+    }
+
     // MARK: Ending requests
 
     /// Ends the request that runs in a slot.
@@ -188,10 +211,9 @@ package struct RequestScheduler {
         self.forget(job)
         switch slot {
         case .session(let id):
-            let next = self.sessions[id]!.waiting.popFirst()
-            self.sessions[id]!.running = next
+            let next: Job? = self.release(id)
             if next == nil, !keepsSession { self.sessions[id] = nil }
-            return next.map { self.start($0, in: slot) }
+            return next
         case .stateless(let index): return self.stateless.finish(index).map { self.start($0, in: slot) }
         }
     }

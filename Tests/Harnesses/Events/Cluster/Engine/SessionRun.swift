@@ -109,6 +109,7 @@ extension EngineDatabase {
         }
         var context = RequestContext()
         context.isCurrent = run.isCurrent
+        context.lendsThread = run.id % 7 < 3
         if case .running = run.stage { context.acceptsEarlyResponse = run.id % 2 == 0 && !run.script.isCommitting }
         if case .running = run.stage, run.script.isCommitting {
             self.cluster.writes[run.id]?.script = run.script
