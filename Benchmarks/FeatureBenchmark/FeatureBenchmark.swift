@@ -5,7 +5,7 @@ import Logging
 
 /// Measures the rows of `scripts/benchmark features` that need Swift. Benchmarks/Python/features.py starts it.
 ///
-///     feature-benchmark records|children|migrations|reads|closure|order [quick]
+///     feature-benchmark records|children|migrations|reads|closure|statements|order [quick]
 ///     feature-benchmark memory ADDRESS [quick]
 ///
 /// The node runs in this process, except for `memory`, which measures only the client.
@@ -38,6 +38,7 @@ import Logging
             case "migrations": try await benchmark.migrations()
             case "reads": try await benchmark.reads()
             case "closure": try await benchmark.closure()
+            case "statements": try await benchmark.statements()
             case "order": try await benchmark.order()
             default: throw Failure(message: "unknown row; run scripts/benchmark features")
             }

@@ -36,6 +36,8 @@ final class PlainConnection {
 
     deinit { sqlite3_close(self.handle) }
 
+    var totalChanges: Int { Int(sqlite3_total_changes64(self.handle)) }
+
     func execute(_ sql: String) throws { try self.check(sqlite3_exec(self.handle, sql, nil, nil, nil)) }
     func prepare(_ sql: String) throws -> Statement { try Statement(sql, on: self) }
 

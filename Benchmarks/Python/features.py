@@ -326,6 +326,7 @@ ROWS: dict[str, Callable[[Features], None]] = {
     "migrations": lambda features: features.swift("migrations"),
     "reads": lambda features: features.swift("reads"),
     "closure": lambda features: features.swift("closure"),
+    "statements": lambda features: features.swift("statements"),
     "c": Features.c,
     "python": Features.python,
     "sqlalchemy": Features.sqlalchemy,

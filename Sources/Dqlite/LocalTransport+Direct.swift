@@ -16,7 +16,8 @@ extension LocalTransport {
     }
 
     func reserve(for request: OutgoingRequest) -> Bool {
-        guard let session = self.sessions.withLock({ $0.slots[.session(request.sessionID)]?.session }), !session.isOver
+        guard request.header?.kind == .execSQL || request.header?.kind == .querySQL,
+            let session = self.sessions.withLock({ $0.slots[.session(request.sessionID)]?.session }), !session.isOver
         else { return false }
         return self.state.withLock { state in
             guard state.closeReason == nil, state.scheduler.reserve(request.sessionID, for: request.id) else {

@@ -17,7 +17,7 @@ final class LocalTransport: LinkTransport {
         var request: OutgoingRequest
         /// This is `nil` while the call is a direct statement.
         var reply: Reply?
-        /// What has happened to a direct statement so far.
+        /// The progress of a direct statement, and the error with which its session or connection has closed.
         var event: DirectEvent?
         var failure: DqliteError?
         /// The session, once it has the request.

@@ -11,8 +11,8 @@ package struct EngineConfiguration: Sendable {
     /// parent.
     package var directory: String
     /// Returns whether short reads, and brief statements of transactions, may now run on the calling thread; see
-    /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:write:)``. Such reads take at most a few hundred
-    /// microseconds and do not wait for the disk. A write can wait for a few pages that are not in memory.
+    /// ``EngineSession/run(_:revision:request:sizeLimit:isCurrent:onSnapshot:write:)``. Such reads take at most a few
+    /// hundred microseconds and do not wait for the disk. A write can wait for a few pages that are not in memory.
     package var callerMayRunSQL: @Sendable () -> Bool = { true }
     /// The number of processors that the process may use.
     package var processors: Int = 2

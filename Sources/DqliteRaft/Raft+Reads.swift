@@ -62,7 +62,7 @@ extension Raft {
         var request = ReadRequest(context: context, term: self.term, lastIndex: self.log.lastIndex)
         request.directory = self.directory
         request.report = self.ownReport()
-        if self.has(.requestsInOldTerm) { request.term = self.log.lastTerm }
+        if self.has(.requestsInOldTerm) { request.term = Term(self.term.rawValue - 1) }
         return request
     }
 

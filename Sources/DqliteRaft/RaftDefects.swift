@@ -42,7 +42,7 @@ package struct RaftDefects: OptionSet, Sendable {
     package static let keepsShutdownPulse = RaftDefects(rawValue: 1 << 21)
     /// Counts a request for a read index whatever its term is.
     package static let ignoresTermOfRequest = RaftDefects(rawValue: 1 << 22)
-    /// Puts the term of its newest entry into such a request, although the node may have voted since.
+    /// Puts the previous term into such a request, as a thread would that has not heard of the last vote.
     package static let requestsInOldTerm = RaftDefects(rawValue: 1 << 23)
     /// Counts the request of a member without a vote.
     package static let countsStandby = RaftDefects(rawValue: 1 << 24)

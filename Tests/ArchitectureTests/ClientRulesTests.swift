@@ -29,8 +29,11 @@ import Testing
             replacement: "ask DqliteError.reaction(of:)"),
         Ban(
             pattern: #"\.lease\("#, example: "try await leader.lease(",
-            // A local read tries its member once.
-            allowed: ["Attempts.swift", "DqliteClient+LocalReads.swift"],
+            // The callers of `nearFirst` try their member once.
+            allowed: [
+                "Attempts.swift", "DqliteClient+LocalReads.swift", "DqliteClient+Optimistic.swift",
+                "DqliteClient+ReadClosures.swift",
+            ],
             replacement: "call DqliteClient.retry or retryInSession instead of writing another loop"),
         Ban(
             pattern: #"[bB]ackoff\w*\??\.next\w*\("#, example: "backoff.next(using: &random)",

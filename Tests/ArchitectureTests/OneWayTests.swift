@@ -43,11 +43,8 @@ import Testing
                 "FileScan.swift", "NodeSecurity.swift", "Uploads.swift", "Concerns.swift",
             ], replacement: "wait(until:atMost:) on the MemberState, or Backoff.retry"),
         Ban(
-            pattern: #"\.confirmFreshness\("#, example: "cluster.confirmFreshness(within: .zero) { _ in }",
-            allowed: [
-                "Cluster+Waiting.swift", "RaftDriver.swift", "LocalResponse.swift", "NodeState.swift",
-                "ClientSession.swift",
-            ],
+            pattern: #"\.confirmFreshness\(|cluster\.confirm\("#, example: "cluster.confirm(demand) { _ in }",
+            allowed: ["Caller.swift", "ClientSession.swift", "LocalResponse.swift", "NodeState.swift"],
             replacement: "Cluster.waitUntilCurrent, except on the path of a request"),
         Ban(
             pattern: #"writeDqliteRequest|writeEnvelope\(\s*Request\b|\.plainDialing\b"#,

@@ -5,7 +5,7 @@ import Testing
 @testable import DqliteEngine
 
 /// A short read with LIKE or GLOB runs on the caller's thread, although SQLite compiles it for each pattern (rule 15).
-@Suite(.exclusive) struct PatternReadTests {
+@Suite(.exclusive, .enabled(if: Bytecode.hasStackForJSON)) struct PatternReadTests {
     private let engine: TestEngine
     private let session: TestSession
 
@@ -47,10 +47,16 @@ import Testing
         try self.expect(sql, "%y", finds: [1], isOnCaller: false)
     }
 
+    @Test(arguments: ["v", "(SELECT * FROM t)"]) func viewOrSubqueryLeavesTheCallersThread(source: String) throws {
+        for _ in 0..<5 {
+            try self.expect("SELECT a FROM \(source) WHERE b LIKE ?", "pe%", finds: [3], isOnCaller: false)
+        }
+    }
+
     @Test func changeOfTheSchemaLeavesTheCallersThread() throws {
-        let sql = "SELECT a FROM v WHERE b LIKE ?"
+        let sql = "SELECT a FROM t WHERE b LIKE ?"
         try self.warm(sql)
-        try self.session.exec("DROP VIEW v; CREATE VIEW v AS SELECT a + 10 AS a, printf('%s', b) AS b FROM t")
+        try self.session.exec("ALTER TABLE t RENAME TO u; CREATE VIEW t AS SELECT a + 10 AS a, b FROM u")
         for _ in 0..<4 { try self.expect(sql, "pe%", finds: [13], isOnCaller: false) }
     }
 }

@@ -121,5 +121,5 @@ struct EmbeddedNodeTests {
 
 extension DqliteDatabase {
     /// Whether a call is in flight.
-    fileprivate var isBusy: Bool { self.client.board.isBusy }
+    fileprivate var isBusy: Bool { self.client.readers.current?.isBusy == true }
 }

@@ -272,7 +272,11 @@ struct LeaderWorkClusterTests {
             """
         try await withThrowingTaskGroup(of: Void.self) { group in
             let insert: DqliteQuery = "INSERT INTO outbox (text) SELECT (\(count))"
-            group.addTask { _ = try await copy.value(count, as: Int.self) }
+            group.addTask {
+                _ = try await copy.withTransaction(.deferred, repeatable: true) {
+                    try await $0.value(count, as: Int.self)
+                }
+            }
             if writes {
                 group.addTask { try await copy.execute(insert) }
                 group.addTask { try await copy.execute(insert) }

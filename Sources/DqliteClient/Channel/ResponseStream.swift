@@ -163,6 +163,8 @@ final class ResponseStream: Sendable {
             let reported = min(bytes, state.advance)
             state.unread -= bytes
             state.advance -= reported
+            // The connection has forgotten a result that has ended, so do not wake its event loop.
+            if case .success = state.end { return (0, state.isBuffering) }
             return (bytes - reported, state.isBuffering)
         }
         if unreported > 0 { self.link.consumed(self.id, bytes: unreported) }

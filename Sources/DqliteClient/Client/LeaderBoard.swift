@@ -29,9 +29,6 @@ final class LeaderBoard: Sendable {
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop }
 
-    /// Whether requests to the leader are in flight, or sessions with it are open.
-    var isBusy: Bool { self.currentLeader?.isBusy ?? false }
-
     // MARK: For calls
 
     /// The leader, or `nil` if the client has to find one.

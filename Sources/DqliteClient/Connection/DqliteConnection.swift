@@ -294,6 +294,9 @@ public final class DqliteConnection: DqliteQueryable {
         }
         return try await self.link.telemetry.measure(.query, sql: query.sql, in: self.database, options, file, line) {
             options async throws(DqliteError) -> DqliteRowSequence in
+            if snapshot.awaitsWrites {
+                await snapshot.awaitWrites(on: self, atMost: options.timeout ?? transaction?.statementTimeout)
+            }
             guard !state.hasFinished, let rows = snapshot.read(query, options, self.configuration) else {
                 return try await self.request(query, options, in: transaction, lease, deadline, file, line)
             }

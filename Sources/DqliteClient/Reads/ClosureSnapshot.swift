@@ -8,6 +8,7 @@ final class ClosureSnapshot: Sendable {
     /// The client's floor, and its value when the closure began, unless the node is the leader.
     private let floor: (current: ReadFloor, start: UInt64)?
     private let hasRead = Atomic(false)
+    private let isRepeatable: Bool
 
     /// Opens the snapshot. Only a repeatable closure can leave that to its first query, which may fail.
     init(
@@ -26,6 +27,7 @@ final class ClosureSnapshot: Sendable {
             try await session.openSnapshot(freshness, until: deadline)
         }
         self.direct = direct
+        self.isRepeatable = repeatable
         // Release 0.10.0 would check the lag for each query. It gets no linearizable ones.
         self.freshness = isOpen && freshness.maximumLag > .zero ? freshness.confirmed : freshness
         self.floor = floor.map { ($0, $0.minimumIndex(isLocal: true)) }
@@ -47,6 +49,26 @@ final class ClosureSnapshot: Sendable {
         var freshness: ReadFreshness = self.freshness
         freshness.minimumIndex = max(freshness.minimumIndex, self.missedIndex ?? 0)
         return freshness
+    }
+
+    /// Whether the next query must wait for ``awaitWrites(on:atMost:)``.
+    var awaitsWrites: Bool { !self.isRepeatable && self.missedIndex != nil }
+
+    /// Waits until the node in this process has the writes that the first query must see. A request would fail after
+    /// a second, so that the leader can run it, but this closure cannot start over.
+    func awaitWrites(on session: DqliteConnection, atMost timeout: Duration?) async {
+        guard let index = self.missedIndex else { return }
+        let link: ConnectionLink = session.link
+        let deadline: NIODeadline = timeout.map { link.now + TimeAmount(clamping: $0) } ?? .distantFuture
+        let freshness: ReadFreshness = ReadFreshness(maximumLag: .zero, minimumIndex: index).confirmed
+        while link.now < deadline, link.isActive, !Task.isCancelled {
+            do {
+                try await link.confirm(freshness, in: session.database, until: deadline)
+                return self.noteRead()
+            } catch {
+                await link.eventLoop.wait(for: .milliseconds(20))
+            }
+        }
     }
 
     func noteRead() { self.hasRead.store(true, ordering: .relaxed) }

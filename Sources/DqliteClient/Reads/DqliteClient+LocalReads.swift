@@ -114,7 +114,9 @@ extension DqliteClient {
                 result = try await near(member, freshness, deadline)
             }
         } catch {
-            guard error.reaction(of: .readOnMember) != .fail else { throw error.at(file: file, line: line) }
+            guard error.reaction(of: .readOnMember) != .fail else {
+                throw error.with(outcome: .notCommitted).at(file: file, line: line)
+            }
             if let member { self.readers.avoid(member.address) }
             // The node in this process refuses a linearizable read at once for as long as it lags.
             pauses = member?.link.isLocal != true || consistency.maximumLag != .zero

@@ -5,6 +5,8 @@ import Synchronization
 /// Chooses the member that runs a client's reads and live queries, and keeps the connections to it.
 final class Readers: Sendable {
     struct State {
+        /// When a default read may next cause an attempt to connect to the preferred member.
+        var nextAttempt: NIODeadline = .distantPast
         /// The member to use whenever it works, or `nil` for any follower.
         var preferred: DqliteAddress?
         /// The follower that the client has picked, and the last one that has failed.
@@ -86,14 +88,33 @@ final class Readers: Sendable {
 
     /// Returns the connection for local reads, or `nil` if the leader has to run them.
     ///
-    /// - Parameter picks: Whether to use any follower if the client prefers none.
+    /// - Parameter picks: Whether the read is a local one, which uses any follower if the client prefers none.
     func connection(picking picks: Bool, until deadline: NIODeadline) async throws(DqliteError) -> MemberConnection? {
         let (pausedUntil, preferred, current) = self.state.withLock { ($0.pausedUntil, $0.preferred, $0.connection) }
         guard pausedUntil == .distantPast || pausedUntil <= self.board.eventLoop.now,
             let address = preferred ?? (picks ? self.address() : nil)
         else { return nil }
         if let current, current.address == address, current.isOpen { return current }
-        return try await self.connect(to: address, until: deadline) {
+        guard !picks, !self.dialer.hasLocalNode else { return try await self.member(at: address, until: deadline) }
+        // The leader can run a default read just as well, so it does not wait for a member that may be down.
+        let now: NIODeadline = self.board.eventLoop.now
+        let isDue: Bool = self.state.withLock { state in
+            guard state.nextAttempt <= now else { return false }
+            state.nextAttempt = now + .seconds(1)
+            return true
+        }
+        guard isDue else { return nil }
+        self.monitors.continuation.yield {
+            // After a failure, a later read tries again.
+            _ = try? await self.member(at: address, until: now + .seconds(1))
+        }
+        return nil
+    }
+
+    private func member(at address: DqliteAddress, until deadline: NIODeadline) async throws(DqliteError)
+        -> MemberConnection
+    {
+        try await self.connect(to: address, until: deadline) {
             self.current.flatMap { $0.address == address && $0.isOpen ? $0 : nil }
         } open: { link throws(DqliteError) in
             let member = try await MemberConnection(

@@ -69,7 +69,8 @@ public struct DqliteTransaction: DqliteQueryable {
     /// Runs `body` in a savepoint. If `body` throws or the task is canceled, only the changes of `body` are rolled
     /// back, and the transaction continues if its closure catches the error.
     ///
-    /// The statements of other tasks wait until `body` has ended. If a write is interrupted, the whole transaction ends.
+    /// The statements of other tasks wait until `body` has ended. If a write is interrupted, the whole transaction
+    /// ends.
     ///
     /// - Parameters:
     ///   - mode: Ignored, because the transaction has already begun.

@@ -30,7 +30,8 @@ struct TransactionQueue {
     private struct Scope {
         let id: ScopeID
         var isReadOnly = false
-        var start: NIODeadline = .distantPast
+        /// When it began, or when its last write ended while a request was waiting.
+        var progress: NIODeadline = .distantPast
         /// Whether its closure has failed while tasks that it had started could still write within it.
         var isDisowned = false
         /// The requests for which this is the innermost open scope.
@@ -44,6 +45,8 @@ struct TransactionQueue {
     /// The number of requests in flight, and of results that have not arrived completely.
     private(set) var running = 0
     private var runsAlone = false
+    /// Whether a request may write that has got its permit since nothing was in flight.
+    private var isWriting = false
     private var lastMove: NIODeadline = .distantPast
 
     init(width: Int) { self.width = width }
@@ -65,7 +68,9 @@ struct TransactionQueue {
     mutating func release(now: @autoclosure () -> NIODeadline) {
         self.running -= 1
         self.runsAlone = false
-        if self.hasWaiters { self.lastMove = now() }
+        guard self.hasWaiters else { return }
+        self.lastMove = now()
+        for index in self.scopes.indices where self.isWriting { self.scopes[index].progress = self.lastMove }
     }
 
     /// Gives permits to the waiting requests that may run now, and returns them.
@@ -88,6 +93,7 @@ struct TransactionQueue {
     private mutating func grant(_ request: Request) -> Bool {
         guard !self.runsAlone, self.running < (request.runsAlone ? 1 : self.width) else { return false }
         guard self.obstacle(to: request) == nil else { return false }
+        self.isWriting = !request.onlyReads || self.isWriting && self.running > 0
         self.running += 1
         self.runsAlone = request.runsAlone
         return true
@@ -101,7 +107,7 @@ struct TransactionQueue {
     // MARK: Scopes
 
     mutating func open(_ id: ScopeID, isReadOnly: Bool, now: NIODeadline) {
-        self.scopes.append(Scope(id: id, isReadOnly: isReadOnly, start: now))
+        self.scopes.append(Scope(id: id, isReadOnly: isReadOnly, progress: now))
     }
 
     /// Returns `true` if the rollback of a scope would undo no write of a task that may continue.
@@ -131,8 +137,8 @@ struct TransactionQueue {
 
     /// Returns when a request times out, unless the queue moves before.
     func deadline(of waiter: Waiter) -> NIODeadline {
-        // A scope that polls for a row of the waiting task keeps sending requests, so these do not count.
-        let progress: NIODeadline = self.obstacle(to: waiter.request).map { self.scopes[$0].start } ?? self.lastMove
+        // A scope that polls for a row of the waiting task keeps reading, so only its writes count.
+        let progress: NIODeadline = self.obstacle(to: waiter.request).map { self.scopes[$0].progress } ?? self.lastMove
         return (waiter.limitsWholeWait ? waiter.arrival : max(waiter.arrival, progress)) + waiter.timeout
     }
 

@@ -15,6 +15,8 @@ final class Reader: @unchecked Sendable {
     var prepared: StatementCache
     /// BEGIN and ROLLBACK, once a ``HeldSnapshot`` has needed them.
     private var control: (begin: Statement, rollBack: Statement)?
+    /// A statement that reads only the first page, and that SQLite need not compile again for a new schema.
+    private var anchor: Statement?
     /// A query of the schema, which SQLite compiles again after each change of it.
     var schemaProbe: Statement?
     let connection: Connection
@@ -33,20 +35,43 @@ final class Reader: @unchecked Sendable {
     func begin() throws(EngineError) {
         if self.control == nil, let begin = Statement.ofEngine("BEGIN", on: self.connection) {
             self.control = Statement.ofEngine("ROLLBACK", on: self.connection).map { (begin, $0) }
+            self.anchor = Statement.ofEngine("PRAGMA schema_version", on: self.connection)
         }
-        if !self.run(self.control?.begin) { try self.connection.execute("BEGIN") }
+        self.run(self.control?.begin)
+        if self.connection.isInAutocommit { try self.connection.execute("BEGIN") }
     }
 
     /// See ``Connection/rollBack()``.
-    func rollBack() { if !self.run(self.control?.rollBack) { self.connection.rollBack() } }
+    func rollBack() {
+        self.run(self.control?.rollBack)
+        if !self.connection.isInAutocommit { self.connection.rollBack() }
+    }
 
-    /// Returns `true` if the statement has succeeded.
-    private func run(_ statement: Statement?) -> Bool {
-        guard let statement else { return false }
+    /// Runs a brief read that may have to be repeated on the snapshot of the open transaction.
+    ///
+    /// SQLite rolls back a transaction if it lacks a page or memory, as a brief read often does. But it keeps the
+    /// snapshot as long as another statement is active, so the transaction can begin again on it.
+    func keepingSnapshot<Result>(_ read: () -> Result?) -> Result? {
+        guard let anchor = self.anchor else { return nil }
+        defer { anchor.reset() }
+        let hadSnapshot: Bool = self.connection.hasSnapshot
+        let isAnchored: Bool = self.step(anchor) == SQLITE_ROW
+        let result: Result? = isAnchored ? read() : nil
+        if self.connection.isInAutocommit, isAnchored || !hadSnapshot { try? self.begin() }
+        return result
+    }
+
+    /// The result tells nothing, because the limits of the last query can interrupt a statement after its effect.
+    private func run(_ statement: Statement?) {
+        guard let statement else { return }
+        _ = self.step(statement)
+        statement.reset()
+    }
+
+    private func step(_ statement: Statement) -> Int32 {
         self.connection.authorizer.isOff = true
         defer { self.connection.authorizer.isOff = false }
-        defer { statement.reset() }
-        return self.connection.charged { statement.step() } == SQLITE_DONE
+        return self.connection.charged { statement.step() }
     }
 
     deinit {

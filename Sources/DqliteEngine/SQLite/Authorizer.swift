@@ -97,6 +97,8 @@ final class Authorizer {
     var isVacuuming = false
     /// Whether the engine is running its own statements, which are always allowed.
     var isOff = false
+    /// How often SQLite has asked about a part of a view, a CTE, or a trigger.
+    private(set) var innerActions: UInt64 = 0
     /// Whether a statement is running without the write lock and therefore must not change the database. A statement
     /// that only read when it was compiled may still try to change the database, because SQLite recompiles a running
     /// statement if the schema has changed, and functions may run their own statements.
@@ -147,6 +149,7 @@ final class Authorizer {
     }
 
     private func noteCounts(_ action: Int32, _ function: UnsafePointer<CChar>?, isInside: Bool) {
+        if isInside { self.innerActions += 1 }
         switch action {
         case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE: if isInside { self.findings.hasWritingTrigger = true }
         case SQLITE_FUNCTION

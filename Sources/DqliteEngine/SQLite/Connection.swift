@@ -226,7 +226,9 @@ final class Connection {
 
     /// The last error if it is about a function, a collation, or a module that another node may have.
     var missingDefinition: ConnectionDefinitions.Explanation? {
-        self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle)))
+        // Programs can violate constraints all the time, and searching the message takes longer than their statements.
+        guard sqlite3_errcode(self.handle) & 0xff != SQLITE_CONSTRAINT else { return nil }
+        return self.definitions?.explanation(of: String(cString: sqlite3_errmsg(self.handle)))
     }
 
     /// Returns `true` if a transaction has exceeded the size limit since the last call.

@@ -187,10 +187,7 @@ final class Statement {
         }
         self.examined = self.recompilations
         guard exchange(&self.examinedMark, with: mark) != mark else { return }
-        // Another pattern can choose an index with one of the application's collations.
-        self.hasBriefInstructions =
-            connection.definitions?.own.collationPatterns.isEmpty != false
-            && Bytecode.isBrief(self.sql, as: nil, allowsPatterns: true, on: connection) == true
+        self.hasBriefInstructions = Reader.isBrief(withPatterns: self.sql, on: connection)
     }
 
     /// The trial of a brief statement on the overlay.

@@ -555,7 +555,8 @@ extension EngineSession: Job {
             return self.change { $0.waitForWriteLock(ticket) } ? nil : .proceed(nil)
         case .moves(let place):
             // A move to the lane's thread and back costs two thread switches, while all other writers wait for this
-            // transaction. If the lane is idle, the calling thread therefore occupies it, and runs the statement itself.
+            // transaction. If the lane is idle, the calling thread therefore occupies it, and runs the statement
+            // itself.
             if case .caller = thread, place == .lane, let role = self.runner.callerInLane, self.database.lane.enter() {
                 defer { self.database.lane.leave() }
                 return self.advance(after: nil, at: role)

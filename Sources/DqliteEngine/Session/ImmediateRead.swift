@@ -106,46 +106,48 @@ extension EngineSession {
     ///   - request: The body of the request, in the session's encoding.
     ///   - sizeLimit: The maximum size of the response's body, in bytes.
     ///   - isCurrent: Whether this node's data is known to be recent enough, so that the node needs no lease.
+    ///   - onSnapshot: Whether to read the snapshot that the session holds.
     ///   - write: Appends to the response. It is called with a capacity, and with a function that receives at least as
     ///     much memory and returns how many bytes it wrote.
     /// - Returns: `false` if the request has to run in another way. In that case, discard what was written.
     package func run(
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
-        write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
+        onSnapshot: Bool = false, write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool {
-        guard self.database.parts.configuration.callerMayRunSQL(), !self.lacksDatabase else { return false }
-        return switch self.encoding {
-        case .dqlite: self.run(kind, revision, request, in: DqliteRowsEncoder.self, sizeLimit, isCurrent, write)
-        case .protobuf: self.run(kind, revision, request, in: ProtobufRowsEncoder.self, sizeLimit, isCurrent, write)
+        guard self.database.parts.configuration.callerMayRunSQL(), !self.lacksDatabase,
+            let script = try? Script(kind, request, self.encoding, revision: revision)
+        else { return false }
+        let number = script.sql == nil ? script.statementID : nil
+        guard case .possible(let prepared) = self.immediateReads(preparedStatement: number) else { return false }
+        func read(on reader: Reader) -> Bool? {
+            switch self.encoding {
+            case .dqlite: self.run(script, prepared, on: reader, in: DqliteRowsEncoder.self, sizeLimit, write)
+            case .protobuf: self.run(script, prepared, on: reader, in: ProtobufRowsEncoder.self, sizeLimit, write)
+            }
         }
+        if onSnapshot { return self.runner.snapshot.ifIdle(read) ?? false }
+        return self.database.withIdleReader(isCurrent: isCurrent, read) ?? false
     }
 
     private func run<Encoder: RowsEncoder>(
-        _ kind: RequestKind, _ revision: UInt8, _ bytes: UnsafeRawBufferPointer, in _: Encoder.Type, _ sizeLimit: Int,
-        _ isCurrent: Bool, _ write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
-    ) -> Bool {
-        guard let script = try? Script(kind, bytes, self.encoding, revision: revision) else {
-            return false
-        }
-        let number = script.sql == nil ? script.statementID : nil
-        guard case .possible(let prepared) = self.immediateReads(preparedStatement: number) else { return false }
-        return self.database.withIdleReader(isCurrent: isCurrent) { reader in
-            let statement: Statement? =
-                if let sql = script.sql {
-                    reader.statements.statement(for: sql)
-                } else {
-                    prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
-                }
-            return self.database.runBriefly(statement, on: reader, noting: self.lastRead) { statement in
-                var parameters = script.parameters
-                guard script.parameterCount == statement.parameterCount,
-                    (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
-                    statement.hasOnlyAllowedDates || self.encoding == .dqlite,
-                    statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
-                else { return nil }
-                return true
+        _ script: Script, _ prepared: StatementRegistry.Prepared?, on reader: Reader, in _: Encoder.Type,
+        _ sizeLimit: Int, _ write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
+    ) -> Bool? {
+        let statement: Statement? =
+            if let sql = script.sql {
+                reader.statements.statement(for: sql)
+            } else {
+                prepared?.sql.withUnsafeBytes { reader.prepared.statement(for: $0) }
             }
-        } ?? false
+        return self.database.runBriefly(statement, on: reader, noting: self.lastRead) { statement in
+            var parameters = script.parameters
+            guard script.parameterCount == statement.parameterCount,
+                (try? statement.bind(&parameters, available: script.parameterCount)) != nil,
+                statement.hasOnlyAllowedDates || self.encoding == .dqlite,
+                statement.readRows(in: Encoder.self, sizeLimit: sizeLimit, write: write)
+            else { return nil }
+            return true
+        }
     }
 }
 
@@ -187,8 +189,10 @@ extension Database {
             defer { statement.reset() }
             return connection.charged { run(statement) }
         }
-        let result: Result? =
+        func read() -> Result? {
             statement.patternCount == 0 ? runAndReset() : reader.withPatterns(of: statement, runAndReset)
+        }
+        let result: Result? = connection.isInAutocommit ? read() : reader.keepingSnapshot(read)
         let scannedRows = statement.takeScannedRows()
         // The snapshot was opened before this point (rule 67).
         guard let result, indexes.areChecked else {

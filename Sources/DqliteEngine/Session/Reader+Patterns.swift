@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import DqliteSQL
 
 /// Lets the caller's thread run short reads with LIKE or GLOB (rule 15).
 ///
@@ -7,6 +8,18 @@ internal import CDqliteSQLite
 extension Reader {
     /// A comparison can take as many steps as the product of these sizes, and nothing can interrupt it.
     private static let briefSizes: (pattern: Int32, value: Int32) = (50, 4096)
+
+    /// Returns `true` if a read is brief, and if compiling it needs little time and stack too. Views and subqueries can
+    /// multiply the size of its expressions, even if its program stays short.
+    static func isBrief(withPatterns sql: String, on connection: Connection) -> Bool {
+        // Another pattern can choose an index with one of the application's collations.
+        guard connection.definitions?.own.collationPatterns.isEmpty != false, Bytecode.hasStackForJSON,
+            sql.utf8.count <= 1000, SQLText.words(of: sql).count(where: { $0 == "select" }) == 1
+        else { return false }
+        let before: UInt64 = connection.authorizer.innerActions
+        return Bytecode.isBrief(sql, as: nil, allowsPatterns: true, on: connection) == true
+            && connection.authorizer.innerActions == before
+    }
 
     /// Decides whether the next run of a statement with a pattern may begin on the caller's thread.
     func examinePatterns(of statement: Statement) {

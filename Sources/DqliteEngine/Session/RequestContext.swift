@@ -39,8 +39,8 @@ package struct RequestContext: Hashable, Sendable {
     package var checksReads = false
     /// Whether the response need not wait for earlier transactions while the session holds the write lock.
     package var acceptsEarlyResponse = false
-    /// Whether the calling thread may wait for the disk, and has the stack of rule 41. It then runs the statements of an
-    /// open write transaction itself (rule 96).
+    /// Whether the calling thread may wait for the disk, and has the stack of rule 41. It then runs the statements of
+    /// an open write transaction itself (rule 96).
     package var lendsThread = false
     /// The ID of an exactly-once write, or `nil` for other requests.
     package var write: WriteID?

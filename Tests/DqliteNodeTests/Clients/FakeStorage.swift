@@ -123,7 +123,7 @@ final class FakeSession: StorageSession {
     func read<Read: ImmediateRead>(_: Read, isCurrent _: Bool) -> AnyObject? where Read.Rows == AnyObject { nil }
     func run(
         _: RequestKind, revision _: UInt8, request _: UnsafeRawBufferPointer, sizeLimit _: Int, isCurrent _: Bool,
-        write _: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
+        onSnapshot _: Bool, write _: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool { false }
 
     func resume() {

@@ -44,9 +44,9 @@ import Testing
     private static let leader = NodeID(2)
 
     init() {
-        self.freshness = Freshness(transport: self.transport, clock: { [time] in time.now }) {
-            [transport] leader, context in transport.requests.withLock { $0.append((context, leader)) }
-        }
+        self.freshness = Freshness(
+            transport: self.transport, clock: { [time] in time.now },
+            ask: { [transport] leader, context in transport.requests.withLock { $0.append((context, leader)) } })
     }
 
     private func ask(within bound: Duration = .milliseconds(500), leader: NodeID? = Self.leader) {

@@ -38,7 +38,7 @@ import Testing
     private let network = Network()
 
     @Test(arguments: [true, false]) func readsShareTheFirstRoundThatBeginsAfterThem(isConfirmed: Bool) {
-        let shared = SharedRounds(limit: 8, transport: self.network)
+        let shared = SharedRounds(limit: 8, transport: self.network) { MonotonicInstant(.zero) }
         self.network.read("a", in: shared)
         self.network.read("b", in: shared)
         self.network.runSendingThread()
@@ -56,15 +56,29 @@ import Testing
         #expect(self.network.scheduled.withLock { $0.isEmpty })
     }
 
+    @Test(arguments: [(100, 2), (1000, 4)]) func fastNetworkHasFewerRounds(microseconds: Int, width: Int) {
+        let now = Mutex(Duration.zero)
+        let shared = SharedRounds(limit: 8, transport: self.network) { MonotonicInstant(now.withLock { $0 }) }
+        for count in [1, 6] {
+            for _ in 0..<count {
+                self.network.read("a", in: shared)
+                self.network.runSendingThread()
+            }
+            #expect(self.network.rounds.withLock { $0.count } == min(count, width))
+            now.withLock { $0 += .microseconds(microseconds) }
+            _ = self.network.endRounds(true)
+        }
+    }
+
     @Test func readsAboveTheLimitFail() {
-        let shared = SharedRounds(limit: 2, transport: self.network)
+        let shared = SharedRounds(limit: 2, transport: self.network) { MonotonicInstant(.zero) }
         for name in ["a", "b", "c"] { self.network.read(name, in: shared) }
         self.network.runSendingThread()
         #expect(self.network.endRounds(true) == ["c false", "a true", "b true"])
     }
 
     @Test func stopFailsEachReadOnce() {
-        let shared = SharedRounds(limit: 8, transport: self.network)
+        let shared = SharedRounds(limit: 8, transport: self.network) { MonotonicInstant(.zero) }
         self.network.read("running", in: shared)
         self.network.runSendingThread()
         self.network.read("waiting", in: shared)

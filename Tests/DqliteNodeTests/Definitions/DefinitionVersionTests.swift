@@ -226,6 +226,8 @@ import Testing
                     try await client.withConnection { connection in
                         try await connection.execute("BEGIN")
                         try await client.importDatabase(named: "test", from: folder + "/app.db", replacing: true)
+                        // This waits for the check of the imported indexes, during which a transaction is only busy.
+                        #expect(try await client.failure(of: "UPDATE t SET a = 'c'") != "")
                         try await connection.execute("SELECT count(*) FROM sqlite_schema")
                         let failure = try await connection.failure(of: "UPDATE t SET a = 'c'")
                         #expect(failure.contains("not checked with version 2 of the function fold"), "\(failure)")

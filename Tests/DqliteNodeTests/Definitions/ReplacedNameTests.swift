@@ -128,7 +128,7 @@ import Testing
         try await DqliteTestCluster.withDatabases { cluster in
             try await self.restart(cluster, 1, version: 1)
             try await cluster.makeLeader(1)
-            let database = try cluster.database(2).reading(.local(maximumLag: .zero))
+            let database = try cluster.database(2).reading(.local)
             for _ in 0..<3 { #expect(try await database.texts("SELECT lower('AB')") == ["ab"]) }
             #expect(try await database.failure(of: Self.schema("lower(a)")) == "")
             try await cluster.waitUntilEqual()

@@ -1,3 +1,4 @@
+import DqliteRaft
 import TestSupport
 import TestTraits
 import Testing
@@ -27,6 +28,7 @@ import Testing
             "Receipts of a node": Self.size(engine.maximumReceiptMemory),
             "Rows in a receipt": Self.size(StatementRunner.maximumReceiptSize),
             "Reads, and writes, of a database at a time": "\(CallLimits.maximumRequests)",
+            "Reads that wait for a majority": "\(RaftSettings().maximumWaitingReads)",
             "Transactions on a remote leader": "\(CallLimits.maximumSessions)",
             "Levels of closures that call the database itself": "\(CallSemaphore.nestedPermits / 2)",
             "Statements of one transaction in flight": "\(CallLimits.maximumRequests)",

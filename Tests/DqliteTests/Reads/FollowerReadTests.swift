@@ -65,6 +65,33 @@ struct FollowerReadTests {
         }
     }
 
+    /// A short query that meets a large value fails on its thread, with an error after which SQLite rolls back.
+    @Test func queryThatTurnsOutLongKeepsTheSnapshot() async throws {
+        try await TurnCluster.with(Self.schema) { turns async throws in
+            try await turns.leader.execute("CREATE TABLE b (data); INSERT INTO b VALUES (x'00'), (zeroblob(4000000))")
+            try await turns.follower.read { transaction async throws in
+                func size(of row: Int) async throws -> Int {
+                    try await transaction.value("SELECT length(hex(data)) FROM b WHERE rowid = \(row)")
+                }
+                for _ in 0..<4 { #expect(try await size(of: 1) == 2) }
+                try await turns.leader.execute("DELETE FROM b; DELETE FROM t")
+                #expect(try await turns.follower.numbers() == [])
+                #expect(try await size(of: 2) == 8_000_000)
+                #expect(try await transaction.numbers() == [1, 2, 3])
+            }
+        }
+    }
+
+    /// After every 250 instructions of BEGIN, SQLite checks the time limit of the short query before it.
+    @Test func closureBeginsAfterAPause() async throws {
+        try await Route.ownNode.with { client, _ async throws in
+            for _ in 0..<150 {
+                #expect(try await client.read { try await $0.numbers() } == [])
+                try await Task.sleep(for: .milliseconds(11))
+            }
+        }
+    }
+
     @Test func childTasksShareTheSnapshotWithAStream() async throws {
         try await TurnCluster.with(Self.schema) { turns async throws in
             let long: DqliteQuery = "WITH s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT 3000) SELECT n FROM s"

@@ -14,22 +14,24 @@ struct CollectTests {
 
     @Test(arguments: [false, true]) func collectStartsAgainButALoopFails(isPlanned: Bool) async throws {
         try await TurnCluster.with("CREATE TABLE t (n)") { turns in
-            let (leader, database) = (try await turns.cluster.leader(), turns.follower)
-            let (rows, values) = (
-                try await database.query(Self.wide), try await database.values(Self.wide, as: Int.self)
-            )
-            let late = try await database.query(Self.wide, options: DqliteCallOptions(timeout: .seconds(1)))
-            var loop = try await database.query(Self.wide).makeAsyncIterator()
-            _ = try await loop.next()
-            if isPlanned { await turns.cluster.stop(leader) } else { turns.cluster.kill(leader) }
+            try await turns.withClient { client async throws in
+                let leader = try await turns.cluster.leader()
+                let (rows, values) = (
+                    try await client.query(Self.wide), try await client.values(Self.wide, as: Int.self)
+                )
+                let late = try await client.query(Self.wide, options: DqliteCallOptions(timeout: .seconds(1)))
+                var loop = try await client.query(Self.wide).makeAsyncIterator()
+                _ = try await loop.next()
+                if isPlanned { await turns.cluster.stop(leader) } else { turns.cluster.kill(leader) }
 
-            #expect(try await rows.collect().map { try $0.decode(Int.self) } == Array(1...400))
-            #expect(try await values.collect() == Array(1...400))
-            let error = await #expect(throws: DqliteError.self) { while try await loop.next() != nil {} }
-            #expect(error?.outcome == .notCommitted && error?.canBeRetried == true, "\(error as Any)")
-            // A timeout in the options covers all attempts.
-            try await Task.sleep(for: .seconds(1))
-            await #expect(throws: DqliteError.self) { try await late.collect() }
+                #expect(try await rows.collect().map { try $0.decode(Int.self) } == Array(1...400))
+                #expect(try await values.collect() == Array(1...400))
+                let error = await #expect(throws: DqliteError.self) { while try await loop.next() != nil {} }
+                #expect(error?.outcome == .notCommitted && error?.canBeRetried == true, "\(error as Any)")
+                // A timeout in the options covers all attempts.
+                try await Task.sleep(for: .seconds(1))
+                await #expect(throws: DqliteError.self) { try await late.collect() }
+            }
         }
     }
 

@@ -64,7 +64,7 @@ struct OneShotTests {
         let victim = call == .localRead && fault != .transfer && fault != .fullDisk ? follower : leader
         var settings = DqliteClientConfiguration(seeds: cluster.addresses, database: "test")
         settings.callTimeout = .seconds(60)
-        settings.preferredReader = cluster.addresses[Int(follower) - 1]
+        if call == .localRead { settings.preferredReader = cluster.addresses[Int(follower) - 1] }
         return try await DqliteClient.withClient(configuration: settings, logger: Copies.logger) { client in
             let instance = try cluster.database(follower)
             instance.client.lockTurns?.ignoreBalance()

@@ -96,7 +96,7 @@ struct ClosureKindTests {
                     if prepares { try await transaction.withPreparedStatement("SELECT 1") { _ in } }
                     do { return try await transaction.eventCount() } catch { throw ProgramError() }
                 }
-                #expect(count == 0 && runs > 1)
+                #expect(count == 0 && runs == 1)
             }
         }
     }

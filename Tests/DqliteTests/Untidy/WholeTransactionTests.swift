@@ -109,6 +109,25 @@ struct WholeTransactionTests {
         }
     }
 
+    @Test func otherTaskOutwaitsASavepointThatKeepsWriting() async throws {
+        try await Route.ownNode.with(callTimeout: .seconds(2)) { client, witness async throws in
+            let (start, starter) = AsyncStream.makeStream(of: Void.self)
+            try await client.write { transaction in
+                try await inTasks(2) { number in
+                    guard number == 0 else {
+                        for await _ in start {}
+                        return try await transaction.add(0)
+                    }
+                    try await transaction.write { savepoint in
+                        starter.finish()
+                        for row in 1...6 { try await savepoint.execute("INSERT INTO t VALUES (\(row) + pause(500))") }
+                    }
+                }
+            }
+            #expect(try await witness.numbers() == Array(0...6))
+        }
+    }
+
     @Test func nothingSucceedsInASavepointAfterItHasFailed() async throws {
         try await Route.ownNode.with { client, witness async throws in
             let error = await #expect(throws: DqliteError.self) { try await client.write(self.outliveASavepoint) }

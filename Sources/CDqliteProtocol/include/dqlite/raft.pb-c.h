@@ -391,9 +391,9 @@ struct  Dqlite__ReadIndexResult
    */
   uint64_t term;
   /*
-   * A digest of everything but the data that decides the leader's results: its time zone, its SQLite, and its functions,
-   * collations, and modules. A follower serves READ_CONSISTENCY_ANY_NODE only if it has the same digest. It is zero if
-   * the leader does not wait for its own commit index before it reads.
+   * A digest of everything but the data that decides the leader's results: its time zone, its SQLite, and its
+   * functions, collations, and modules. A follower serves READ_CONSISTENCY_ANY_NODE only if it has the same digest. It
+   * is zero if the leader does not wait for its own commit index before it reads.
    */
   uint64_t environment;
 };

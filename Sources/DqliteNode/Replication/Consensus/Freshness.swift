@@ -60,7 +60,7 @@ package final class Freshness: Sendable {
         /// The linearizable reads for the next request, and the node that will get it.
         var next = RoundQueue<Waiter>()
         var leader: NodeID?
-        /// The usual time until the leader responds, or `nil` if it never has.
+        /// The time until the leader responds, or `nil` if it never has. It rises at once, and falls slowly.
         var roundTrip: Duration?
         /// Whether the leader's last result had the same environment as this node.
         var isLikeLeader = true
@@ -304,7 +304,7 @@ package final class Freshness: Sendable {
                 return state.schedules()
             }
             let time: Duration = now - request.sent
-            state.roundTrip = ((state.roundTrip ?? time) * 3 + time) / 4
+            state.roundTrip = max(time, ((state.roundTrip ?? time) * 3 + time) / 4)
             state.requests[position].index = index
             // The reads of earlier requests began before this one was sent too, and their results may be lost.
             for earlier in 0..<position where request.isLinearizable && state.requests[earlier].index == nil {

@@ -12,11 +12,15 @@ package final class PublishedLease: Sendable {
     private let end = Atomic<Int64>(.min)
     private let isTooWeak = Atomic<Bool>(true)
     private let commit = Atomic<UInt64>(0)
+    private let announced = Atomic<UInt64>(0)
 
     package init() {}
 
     /// The newest commit index that this node can have told another one as the leader. It outlasts the leadership.
-    var announcedCommit: LogIndex { LogIndex(self.commit.load(ordering: .acquiring)) }
+    var announcedCommit: LogIndex { LogIndex(self.announced.load(ordering: .acquiring)) }
+
+    /// An index up to which a client can know the entries of this leader, even if it has no followers.
+    var commitIndex: LogIndex { LogIndex(self.commit.load(ordering: .acquiring)) }
 
     /// The term in which this node is the leader, or `nil` if it is not.
     package var term: Term? {
@@ -38,8 +42,9 @@ package final class PublishedLease: Sendable {
         if core.raft.commitIndex > self.announcedCommit, leads || self.term != nil,
             core.raft.configuration.servers.contains(where: { $0.id != id })
         {
-            self.commit.store(core.raft.commitIndex.rawValue, ordering: .releasing)
+            self.announced.store(core.raft.commitIndex.rawValue, ordering: .releasing)
         }
+        self.commit.store(core.raft.commitIndex.rawValue, ordering: .releasing)
         self.isTooWeak.store(core.raft.needsRounds, ordering: .releasing)
         self.leadingTerm.store(core.leadingTerm?.rawValue ?? 0, ordering: .releasing)
         self.end.store(core.raft.leaseEnd?.nanoseconds ?? .min, ordering: .releasing)

@@ -59,11 +59,11 @@ extension RaftDriver {
     }
 
     /// Waits until this leader has applied an entry, which a follower can do first. No client can know a later entry
-    /// than the leader has announced, so such an index is forged, or from another cluster.
+    /// than the leader has committed, so such an index is forged, or from another cluster.
     private func awaitCommitted(_ minimum: LogIndex, _ completion: @escaping Freshness.Done) {
-        let index: LogIndex = min(minimum, self.lease.announcedCommit)
+        let index: LogIndex = min(minimum, self.lease.commitIndex)
         guard index > self.applier.applied else { return completion(.success(())) }
-        self.freshness.wait(for: index, within: nil, leader: nil, done: completion)
+        self.freshness.wait(for: index, within: nil, expires: false, leader: nil, done: completion)
         self.freshness.applied(through: self.applier.applied)
     }
 

@@ -83,7 +83,8 @@ package final class RaftDriver: Replicator {
         self.logger = logger
         self.clock = clock
         self.engines = engines
-        self.rounds = SharedRounds(limit: settings.raft.maximumWaitingReads, transport: transport)
+        self.rounds = SharedRounds(
+            limit: settings.raft.maximumWaitingReads, transport: transport, clock: clock ?? { .now })
         let inbox = DriverInbox()
         self.inbox = inbox
         var randomness = randomness

@@ -9,8 +9,8 @@ struct RoundQueue<Read: Sendable> {
     private var isScheduled = false
 
     /// Returns `true` if the owner must now schedule a call of ``begin()``.
-    mutating func schedules(inFlight: Int) -> Bool {
-        guard !self.isScheduled, !self.waiting.isEmpty, inFlight < Self.width else { return false }
+    mutating func schedules(inFlight: Int, of width: Int = Self.width) -> Bool {
+        guard !self.isScheduled, !self.waiting.isEmpty, inFlight < width else { return false }
         self.isScheduled = true
         return true
     }

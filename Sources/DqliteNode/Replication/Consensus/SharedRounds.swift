@@ -1,3 +1,4 @@
+import DqliteRaft
 import Synchronization
 
 /// Lets all reads that arrive before a round of heartbeats begins wait for it together.
@@ -15,16 +16,24 @@ final class SharedRounds: Sendable {
         var running: [(number: UInt64, reads: [Done])] = []
         var lastNumber: UInt64 = 0
         var isStopped = false
+        /// The time of the shortest recent round.
+        var shortest: Duration = .seconds(1)
 
-        mutating func schedules() -> Bool { self.queue.schedules(inFlight: self.running.count) }
+        /// On a very fast network, a round is mostly CPU time, which is better spent on fewer and larger ones.
+        mutating func schedules() -> Bool {
+            let width: Int = self.shortest < .microseconds(300) ? 2 : RoundQueue<Done>.width
+            return self.queue.schedules(inFlight: self.running.count, of: width)
+        }
     }
 
     private let limit: Int
     private let transport: any RaftTransport
+    private let clock: @Sendable () -> MonotonicInstant
     private let state = Mutex(State())
 
     /// - Parameter limit: The number of reads that may wait. Further ones fail.
-    init(limit: Int, transport: any RaftTransport) {
+    init(limit: Int, transport: any RaftTransport, clock: @escaping @Sendable () -> MonotonicInstant) {
+        self.clock = clock
         self.limit = limit
         self.transport = transport
     }
@@ -53,8 +62,11 @@ final class SharedRounds: Sendable {
                 state.running.append((state.lastNumber, state.queue.begin()))
                 return state.lastNumber
             }
+            let start: MonotonicInstant = self.clock()
             beginRound { isConfirmed in
+                let time: Duration = self.clock() - start
                 let (reads, schedules): ([Done], Bool) = self.state.withLock { state in
+                    if isConfirmed { state.shortest = min(time, state.shortest + .microseconds(5)) }
                     let position: Int? = state.running.firstIndex { $0.number == number }
                     return (position.map { state.running.remove(at: $0).reads } ?? [], state.schedules())
                 }

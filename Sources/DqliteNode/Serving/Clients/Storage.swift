@@ -37,7 +37,7 @@ package protocol StorageSession: AnyObject, Sendable {
     func read<Read: ImmediateRead>(_ read: Read, isCurrent: Bool) -> AnyObject? where Read.Rows == AnyObject
     func run(
         _ kind: RequestKind, revision: UInt8, request: UnsafeRawBufferPointer, sizeLimit: Int, isCurrent: Bool,
-        write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
+        onSnapshot: Bool, write: (Int, (UnsafeMutableRawBufferPointer) -> Int) -> Void
     ) -> Bool
     var hasOpenSnapshot: Bool { get }
     func openSnapshot() -> Bool
@@ -91,7 +91,7 @@ extension StorageSession {
     /// - Returns: `false` if the request has to run in another way.
     func run(
         _ kind: RequestKind, _ request: ByteBuffer, _ framing: ResponseFraming, window: UInt64 = .max,
-        isCurrent: Bool = false, response: inout ByteBuffer
+        isCurrent: Bool = false, onSnapshot: Bool = false, response: inout ByteBuffer
     ) -> Bool {
         guard kind == .query || kind == .querySQL else { return false }
         response.clear(minimumCapacity: 512)
@@ -99,7 +99,10 @@ extension StorageSession {
         let sizeLimit = framing.largestBody(in: min(Int(clamping: window), ClientSession.largestShortResult))
         let revision = if case .dqlite(let revision) = framing { revision } else { 0 as UInt8 }
         let isComplete = request.withUnsafeReadableBytes { bytes in
-            self.run(kind, revision: revision, request: bytes, sizeLimit: sizeLimit, isCurrent: isCurrent) {
+            self.run(
+                kind, revision: revision, request: bytes, sizeLimit: sizeLimit, isCurrent: isCurrent,
+                onSnapshot: onSnapshot
+            ) {
                 response.writeWithUnsafeMutableBytes(minimumWritableBytes: $0, $1)
             }
         }

@@ -77,8 +77,8 @@ package final class ClientSession: Sendable {
         }
         let isPlain =
             !context.requiresTransaction && context.write == nil && !context.wantsDeclaredTypes
-            && !context.holdsSnapshot && !context.isBatch
-        if isPlain, !context.isCurrent, let term = self.storage.termToConfirm {
+            && !context.wantsDigest && !context.isBatch
+        if isPlain, !context.isCurrent, !context.holdsSnapshot, let term = self.storage.termToConfirm {
             if self.readAndConfirm(kind, revision: revision, body: body, in: term, sink: sink) { return false }
         } else if isPlain, immediately(self.storage) {
             return true
@@ -97,7 +97,9 @@ package final class ClientSession: Sendable {
         guard kind == .query || kind == .querySQL else { return false }
         let limit: Int = min(sink.partLimit, Self.largestShortResult)
         let hasRun: Bool = body.withUnsafeReadableBytes { bytes in
-            self.storage.run(kind, revision: revision, request: bytes, sizeLimit: limit, isCurrent: true) {
+            self.storage.run(
+                kind, revision: revision, request: bytes, sizeLimit: limit, isCurrent: true, onSnapshot: false
+            ) {
                 sink.write(atLeast: $0, $1)
             }
         }

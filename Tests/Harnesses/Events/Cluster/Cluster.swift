@@ -149,7 +149,7 @@ final class Cluster: @unchecked Sendable {
         let one = Int(from.rawValue) - 1
         var other = Int(to.rawValue) - 1
         // The threads of a real node can still take an earlier leader for the current one.
-        if case .readIndex(.request) = message, self.injectsFaults, self.random.once(in: 4),
+        if case .readIndex(.request) = message, self.injectsFaults, self.random.once(in: 2),
             let deposed = self.hosts.first(where: { $0.node?.leadingTerm != nil && $0 !== self.leader })
         {
             other = deposed.index

@@ -28,8 +28,7 @@ extension Defect {
         case .hasNoSecret: Self.attacks
         case .trustsSnapshots: Self.lostAcknowledgments
         case .snapshotWithoutIntent, .opensBeforeIntent, .pagesBeforeIntent: Self.snapshots
-        case .ignoresTermOfRequest, .requestsInOldTerm, .countsStandby, .countsTwoOfFive, .countsRemovedLeader,
-            .countsExposedVoter, .answersBeforeOwnCommit, .requestConfirmsOthers, .joinsSentRequest, .contextsRepeat,
+        case .countsStandby, .countsTwoOfFive, .answersBeforeOwnCommit, .joinsSentRequest, .contextsRepeat,
             .followerIgnoresIndex, .leaderIgnoresIndex, .proofOutlivesTransaction:
             self.planOfReads
         default: Plan(seed: seed)

@@ -9,21 +9,21 @@ extension Defect {
             plan.extraNodes = 2
             plan.changeInterval = .milliseconds(500)
         case .countsTwoOfFive: plan.voters = 5
-        case .countsRemovedLeader:
-            plan.voters = 4
-            plan.changeInterval = .milliseconds(20)
-            plan.demotions = 2
-        case .countsExposedVoter: plan.crashes.restoredDiskInterval = .milliseconds(300)
         case .answersBeforeOwnCommit: plan.transferInterval = .milliseconds(100)
-        case .requestConfirmsOthers, .contextsRepeat:
+        case .contextsRepeat:
             plan.network.lateness = 6
             plan.network.lateDelay = .milliseconds(100)...(.milliseconds(900))
-            guard self == .contextsRepeat else { break }
             plan.crashes.interval = .milliseconds(150)
             plan.crashes.downtime = .milliseconds(1)...(.milliseconds(5))
             plan.crashes.leaderCrashes = 0
             plan.crashes.massCrashes = 0
-        case .leaderIgnoresIndex: plan.slowApplyDelay = .milliseconds(20)...(.milliseconds(200))
+        case .leaderIgnoresIndex:
+            // A leader applies its own entries at once, except those of a group in parts.
+            plan.partPages = 1
+            plan.applyDelay = .zero...(.milliseconds(30))
+            plan.requestTimeout = .seconds(1)...(.seconds(1))
+            plan.crashes.pauseInterval = nil
+            plan.network.partitionInterval = nil
         default: break
         }
         return plan

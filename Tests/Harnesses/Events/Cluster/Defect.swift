@@ -8,8 +8,7 @@ package enum Defect: String, CaseIterable, Sendable {
     case usesCommittedConfiguration, leaseFromResponse, leaseJudgedAtTick, leaseAfterTimeoutNow, leaseBeforeApplied
     case votesAfterStart
     /// Requests of followers for a read index: rule 28.
-    case ignoresTermOfRequest, requestsInOldTerm, countsStandby, countsTwoOfFive, countsRemovedLeader
-    case countsExposedVoter, answersBeforeOwnCommit, requestConfirmsOthers
+    case countsStandby, countsTwoOfFive, answersBeforeOwnCommit
     /// A linearizable read on a follower waits for a request that was sent before the read began (rule 28).
     case joinsSentRequest
     /// A node numbers its requests in the same way after each start (rule 28).
@@ -73,7 +72,7 @@ package enum Defect: String, CaseIterable, Sendable {
     package static let ofModels = Self.allCases.filter {
         ![
             .trustsReadOnly, .skipsVerification, .keepsPagesBeyondSize, .omitsDeletedDatabases,
-            .reservesOnlyWhenApplied, .proofOutlivesTransaction,
+            .reservesOnlyWhenApplied, .leaderIgnoresIndex, .proofOutlivesTransaction,
         ].contains($0)
     }
 
@@ -120,14 +119,9 @@ package enum Defect: String, CaseIterable, Sendable {
             case .pulsesWithoutRound: .pulsesWithoutRound
             case .ignoresShutdown: .ignoresShutdown
             case .keepsShutdownPulse: .keepsShutdownPulse
-            case .ignoresTermOfRequest: .ignoresTermOfRequest
-            case .requestsInOldTerm: .requestsInOldTerm
             case .countsStandby: .countsStandby
             case .countsTwoOfFive: .countsTwoOfFive
-            case .countsRemovedLeader: .countsRemovedLeader
-            case .countsExposedVoter: .countsExposedVoter
             case .answersBeforeOwnCommit: .answersBeforeOwnCommit
-            case .requestConfirmsOthers: .requestConfirmsOthers
             default: []
             }
         }

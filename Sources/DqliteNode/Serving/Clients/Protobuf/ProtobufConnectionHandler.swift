@@ -230,7 +230,9 @@ final class ProtobufConnectionHandler: ChannelDuplexHandler {
             sink.begin(framing, window: job.window, omitsResult: job.envelope.awaitsChange)
             let (body, settings) = (job.envelope.body, job.context(at: context.eventLoop.now))
             let isDone = try sink.session.run(kind, body: body, context: settings, sink: sink) {
-                $0.run(kind, body, framing, window: job.window, isCurrent: settings.isCurrent, response: &self.response)
+                $0.run(
+                    kind, body, framing, window: job.window, isCurrent: settings.isCurrent,
+                    onSnapshot: settings.holdsSnapshot, response: &self.response)
             }
             guard isDone else { return }
             context.write(NIOAny(self.response), promise: nil)
