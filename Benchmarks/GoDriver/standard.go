@@ -61,11 +61,11 @@ func compareStandard(ctx context.Context, instance, folder string) error {
 		}
 		roundTrips = append(roundTrips, roundTrip)
 	}
-	fmt.Printf("Medians of %d alternating rounds of %g s. Ratios are to PostgreSQL, and times are in ms.\n",
-		*rounds, *seconds)
-	fmt.Print("The CPU time of a transaction includes all servers and clients, but not the proxy for the links.\n\n")
-	fmt.Println("| Workload | Round trip | Side | Clients | Per second | Ratio | Range | p99 | CPU | Proxy |")
-	fmt.Println("| --- | ---: | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	if *failoverCount > 0 {
+		*only = "tpcc"
+	} else {
+		printStandardHeader()
+	}
 	for index, roundTrip := range roundTrips {
 		v := &versus{ctx: ctx, length: time.Duration(*seconds * 1e9), roundTrip: roundTrip}
 		v.folder = filepath.Join(folder, strconv.Itoa(index))
@@ -84,6 +84,14 @@ func compareStandard(ctx context.Context, instance, folder string) error {
 	return nil
 }
 
+func printStandardHeader() {
+	fmt.Printf("Medians of %d alternating rounds of %g s. Ratios are to PostgreSQL, and times are in ms.\n",
+		*rounds, *seconds)
+	fmt.Print("The CPU time of a transaction includes all servers and clients, but not the proxy for the links.\n\n")
+	fmt.Println("| Workload | Round trip | Side | Clients | Per second | Ratio | Range | p99 | CPU | Proxy |")
+	fmt.Println("| --- | ---: | --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+}
+
 func (s *standard) run(instance string) error {
 	if err := os.Mkdir(s.folder, 0o700); err != nil {
 		return err
@@ -92,6 +100,9 @@ func (s *standard) run(instance string) error {
 	defer s.ours.stop()
 	defer s.theirs.stop()
 	defer s.programs.stop()
+	if *failoverCount > 0 {
+		return s.checkFailovers(instance)
+	}
 	s.addOurs(instance)
 	s.addPostgres()
 	s.addSQLite()

@@ -71,6 +71,10 @@ import Logging
                     break
                 } catch let error as DqliteError where error.isOverload {
                     try await Task.sleep(for: .milliseconds(100))
+                } catch {
+                    guard let ledger = Ledger.shared else { throw error }
+                    try ledger.record("error \(error)")
+                    break
                 }
             }
             let now = ContinuousClock.now

@@ -51,13 +51,15 @@ struct TPCC {
         // PostgreSQL needs this order to avoid deadlocks.
         lines.sort { ($0.item, $0.supplier) < ($1.item, $1.supplier) }
         do {
-            try await database.write { try await self.order(lines, for: customer, in: $0) }
+            let order: Int = try await database.write { try await self.order(lines, for: customer, in: $0) }
+            try Ledger.shared?.record("order \(self.warehouse) \(self.district) \(order) \(customer) \(lines.count)")
         } catch is UnknownItem {
             // The specification counts an order that is rolled back as a completed transaction.
         }
     }
 
-    private func order(_ lines: [Line], for customer: Int, in transaction: DqliteTransaction) async throws {
+    /// Returns the number of the order.
+    private func order(_ lines: [Line], for customer: Int, in transaction: DqliteTransaction) async throws -> Int {
         _ = try await transaction.warehouseTax(warehouse: self.warehouse)
         let order: Int =
             try await transaction.takeOrderNumber(warehouse: self.warehouse, district: self.district).nextOrder - 1
@@ -79,6 +81,7 @@ struct TPCC {
                 supplier: line.supplier, quantity: line.quantity, amount: line.quantity * item.price,
                 label: stock.label)
         }
+        return order
     }
 
     private func payment(on database: some DqliteQueryable, _ random: inout Random) async throws {
