@@ -5,14 +5,58 @@ import Synchronization
 
 /// Tracks whether a transaction is still open on the node. After it ends, further statements must not be sent, because
 /// they would be committed separately. All copies of a ``DqliteTransaction`` share this object.
+///
+/// ```
+///            an error ends the transaction
+///   open ───────────────────────────────────▶ failed
+///     │ the closure returns or throws           │
+///     ▼                                         ▼
+///   finished ───────────────────────────────▶ finished with a failure
+///     │      an unread result fails             │
+///     ▼                                         ▼
+///   COMMIT, unless the closure has thrown     ROLLBACK
+/// ```
+///
+/// Three more facts decide what the caller gets after a failure. ``isInDoubt`` makes its outcome unknown. ``loss`` and
+/// ``hasFailedToBegin`` say that the closure is not to blame, so that the call may try again.
 final class TransactionState: Sendable {
+    private enum Phase {
+        /// Only in this phase are statements sent.
+        case open
+        /// This error has ended the transaction on the node, or may have ended it.
+        case failed(DqliteError)
+        case finished(failure: DqliteError?)
+
+        var failure: DqliteError? {
+            switch self {
+            case .open: nil
+            case .failed(let error): error
+            case .finished(let error): error
+            }
+        }
+
+        var isFinished: Bool { if case .finished = self { true } else { false } }
+
+        /// Keeps the first error, because later ones only follow from it.
+        mutating func fail(_ error: DqliteError) {
+            switch self {
+            case .open: self = .failed(error)
+            case .finished(failure: nil): self = .finished(failure: error)
+            case .failed, .finished: break
+            }
+        }
+
+        mutating func finish() {
+            assert(!self.isFinished, "a transaction has only one closure")
+            self = .finished(failure: self.failure)
+        }
+    }
+
     private struct State {
-        /// The error that ended the transaction on the node, or may have ended it.
-        var failure: DqliteError?
+        var phase = Phase.open
         var loss: DqliteError?
         /// The error of a write that has timed out or was canceled, until the node says that the transaction is open.
         var stoppedWrite: DqliteError?
-        var hasFinished = false
         /// The statements in flight.
         var running: [DqliteQuery] = []
         var isInDoubt = false
@@ -57,7 +101,7 @@ final class TransactionState: Sendable {
     var isInDoubt: Bool { self.state.withLock { $0.isInDoubt || $0.running.contains(where: \.mayCommit) } }
 
     /// Whether the transaction's closure has returned.
-    var hasFinished: Bool { self.state.withLock { $0.hasFinished } }
+    var hasFinished: Bool { self.state.withLock { $0.phase.isFinished } }
 
     /// The error with which the node has lost the transaction through no fault of its closure, which may have caught or
     /// wrapped that error.
@@ -99,11 +143,12 @@ final class TransactionState: Sendable {
 
     /// Throws if the transaction has ended, or if `scope` is undone.
     func check(_ scope: TransactionQueue.ScopeID? = nil) throws(DqliteError) {
-        let (failure, hasFinished) = self.state.withLock { state in
-            (state.failure, state.hasFinished || scope.map(state.undoneScopes.contains) == true)
+        let phase: Phase? = self.state.withLock { state in
+            if case .open = state.phase, scope.map(state.undoneScopes.contains) != true { nil } else { state.phase }
         }
-        if let failure { throw Self.ending(after: failure).within(self) }
-        if hasFinished { throw DqliteError(.transactionEnded, reason: "the transaction has ended").within(self) }
+        guard let phase else { return }
+        if let failure = phase.failure { throw Self.ending(after: failure).within(self) }
+        throw DqliteError(.transactionEnded, reason: "the transaction has ended").within(self)
     }
 
     /// Records that a statement is in flight.
@@ -174,11 +219,11 @@ final class TransactionState: Sendable {
     }
 
     /// Ends the transaction because of an error, so that it is not committed.
-    func end(_ error: DqliteError) { self.state.withLock { $0.failure = $0.failure ?? error } }
+    func end(_ error: DqliteError) { self.state.withLock { $0.phase.fail(error) } }
 
     /// Marks the transaction's closure as finished, so that no further statements are sent.
     func finish() {
-        self.state.withLock { $0.hasFinished = true }
+        self.state.withLock { $0.phase.finish() }
         guard self.scheduler.change({ $0.closeAll() }) else { return }
         self.end(
             DqliteError(
@@ -187,7 +232,7 @@ final class TransactionState: Sendable {
     }
 
     /// The error for a transaction that cannot be committed, or `nil` if it can.
-    var ending: DqliteError? { self.state.withLock { $0.failure }.map(Self.ending) }
+    var ending: DqliteError? { self.state.withLock { $0.phase.failure }.map(Self.ending) }
 
     private static func ending(after failure: DqliteError) -> DqliteError {
         if failure.code == .transactionEnded { return failure.with(outcome: .notCommitted) }
