@@ -57,6 +57,9 @@ final class Lane: Job {
         if mustSchedule { _ = self.pool.submit(self, isOptional: false) }
     }
 
+    /// Whether the overlay has to be maintained before the lane runs another slice.
+    var isWoken: Bool { self.state.withLock { $0.isWoken } }
+
     /// Whether sessions are waiting in the lane until the overlay accepts more transactions.
     var isHalted: Bool { self.state.withLock { !$0.isScheduled && !$0.queue.isEmpty } }
 

@@ -7,26 +7,21 @@ internal import Synchronization
 ///
 /// The caller must run at most one operation at a time.
 ///
-/// This object passes events to a ``SessionStateMachine``, which decides when the ``StatementRunner`` continues, and on
-/// which thread.
+/// This object only connects its parts with the threads and the database. ``SessionStateMachine`` decides when the
+/// session continues, and ``Placement`` on which thread. ``StatementRunner`` runs the statements, and ``Responder``
+/// answers the requests.
 package final class EngineSession: Sendable {
     struct State: Sendable {
         var machine: Machine
         /// The time of the next alarm, or `nil` if none is set.
         var alarm: Instant?
         var completions: [@Sendable () -> Void] = []
-        /// The number of calls of ``claim()`` that have not ended, or `nil` if there never was one. An owner that makes
-        /// no claims cannot replace its session, so the engine must not close it.
-        var claims: Int?
-        /// Whether the engine has decided to close the idle session.
-        var isRetired = false
+        var tenure = SessionTenure.unclaimed
         var client = SessionClient()
-        /// When to try again to close a session that an administrator has ended, or `nil` if none has.
-        var endCheck: Instant?
         var slowness: SlowStatement
         var resultCheck: ResultCheck?
 
-        var isDispensable: Bool { self.claims == 0 && self.machine.isIdle }
+        var isDispensable: Bool { self.tenure == .claimed(times: 0) && self.machine.isIdle }
         /// When the running operation has to be reported as slow, or `nil` if it never has to be.
         var slowTime: Instant? {
             self.slowness.limit(ofOperationSince: self.machine.operationStart).flatMap {
@@ -40,14 +35,15 @@ package final class EngineSession: Sendable {
     /// The number of the session in the engine, which is never reused.
     let number: UInt64
     let database: Database
-    private let opening: Instant
-    private let connection: ObjectIdentifier?
-    private let stopFlag: StopFlag
-    private let resumes: ResumeCount
+    let opening: Instant
+    let connection: ObjectIdentifier?
+    let stopFlag: StopFlag
+    let resumes: ResumeCount
     let state: Mutex<State>
     let runner: StatementRunner
+    let responder: Responder
     /// Called when the session has closed.
-    private let closed: @Sendable (EngineSession) -> Void
+    let closed: @Sendable (EngineSession) -> Void
 
     init(
         number: UInt64, database: Database, mode: DatabaseName.Mode, encoding: WireEncoding, isStateless: Bool,
@@ -70,12 +66,13 @@ package final class EngineSession: Sendable {
         self.runner = StatementRunner(
             number: number, database: database, mode: mode, encoding: encoding, isStateless: isStateless,
             client: connection, stopFlag: stopFlag, resumes: resumes)
+        self.responder = Responder(runner: self.runner)
         self.closed = closed
     }
 
     var lacksDatabase: Bool { self.runner.lacksDatabase }
-    private var clock: AlarmClock { self.database.parts.clock }
-    private var pool: WorkerPool { self.database.parts.pool }
+    var clock: AlarmClock { self.database.parts.clock }
+    var pool: WorkerPool { self.database.parts.pool }
 
     /// Runs Prepare, Exec, Query, Finalize, ExecSQL, or QuerySQL, and reports to `sink`.
     ///
@@ -189,7 +186,7 @@ package final class EngineSession: Sendable {
     }
 
     /// Whether the session was closed and accepts no more requests.
-    package var isOver: Bool { self.state.withLock { $0.machine.isClosing || $0.endCheck != nil } }
+    package var isOver: Bool { self.state.withLock { $0.machine.isClosing || $0.tenure.endCheck != nil } }
 
     /// The error for requests if the session is over because its database was damaged, or `nil` if it was not. Even
     /// after the repair, the client has to open another session.
@@ -202,7 +199,7 @@ package final class EngineSession: Sendable {
     /// Closes the session, whatever it is doing, because its database is damaged. Clients continue as after a change
     /// of the leader.
     func closeBecauseDamaged() {
-        self.state.withLock { $0.isRetired = true }
+        self.state.withLock { $0.tenure.retire() }
         self.close(because: .overlayLost(.leadershipLost)) {}
     }
 
@@ -233,7 +230,7 @@ package final class EngineSession: Sendable {
         self.endWait(because: reason)
     }
 
-    private func whenClosed(_ completion: @escaping @Sendable () -> Void) {
+    func whenClosed(_ completion: @escaping @Sendable () -> Void) {
         let isClosed = self.state.withLock { state in
             if !state.machine.isClosed { state.completions.append(completion) }
             return state.machine.isClosed
@@ -243,62 +240,6 @@ package final class EngineSession: Sendable {
 
     /// See ``SessionStateMachine/isIdle``.
     var isIdle: Bool { self.state.withLock { $0.machine.isIdle } }
-}
-
-// MARK: Administration
-
-extension EngineSession {
-    /// The time between two attempts to close an ended session that is still busy.
-    private static let endInterval = Duration.milliseconds(10)
-
-    var isStateless: Bool { self.runner.isStateless }
-
-    /// Names the client in reports.
-    package func identify(as client: SessionClient) { self.state.withLock { $0.client = client } }
-
-    /// Whether the session is over because an administrator has ended it.
-    package var isEnded: Bool { self.state.withLock { $0.endCheck != nil } }
-
-    /// See ``Engine/endSession(_:completion:)``.
-    func end(completion: @escaping @Sendable () -> Void) {
-        self.whenClosed(completion)
-        self.continueEnding(now: self.clock.now)
-    }
-
-    private func continueEnding(now: Instant) {
-        self.state.withLock {
-            $0.isRetired = true
-            $0.endCheck = now + Self.endInterval
-        }
-        self.act { $0.end() }
-        self.endWait(because: .ended)
-    }
-
-    func report(now: Instant, statement form: StatementText.Form?) -> SessionReport {
-        var (hasJustRead, transactionStart) = (false, self.runner.snapshot.start)
-        var report = self.state.withLock { state in
-            if form != nil, let operation = state.machine.unbegunOperation, operation.kind != .finalize {
-                self.runner.noteStatement(of: operation)
-            }
-            var report = SessionReport(
-                number: self.number, clientName: state.client.name, clientAddress: state.client.address,
-                database: self.database.name)
-            let (start, isIdle) = (state.machine.operationStart, state.machine.isIdle)
-            report.running = start != nil
-            transactionStart = state.machine.transactionStart ?? transactionStart
-            var since = start ?? (isIdle ? state.machine.lastUse ?? self.opening : now)
-            if isIdle, let read = self.lastRead.end, read >= since { (since, hasJustRead) = (read, true) }
-            report.stateAgeMilliseconds = (now - since).wholeMilliseconds
-            return report
-        }
-        report.ageMilliseconds = (now - self.opening).wholeMilliseconds
-        report.inTransaction = transactionStart != nil
-        report.transactionAgeMilliseconds = transactionStart.map { max(1, (now - $0).wholeMilliseconds) } ?? 0
-        if let form {
-            report.statement = hasJustRead ? self.lastRead.text(form) : self.runner.statementText.text(form)
-        }
-        return report
-    }
 }
 
 // MARK: Events from the database
@@ -340,7 +281,7 @@ extension EngineSession: DatabaseSession {
             if let alarm = state.alarm, alarm <= now { state.alarm = nil }
             let isSlow = state.slowTime.map { $0 <= now } ?? false
             if isSlow { state.slowness.reported(operationSince: state.machine.operationStart) }
-            return (isSlow, state.endCheck != nil)
+            return (isSlow, state.tenure.endCheck != nil)
         }
         if isSlow { self.database.report(self.number) { .slow($0) } }
         if isEnded { self.continueEnding(now: now) }
@@ -370,220 +311,11 @@ extension EngineSession {
     func immediateReads(preparedStatement number: UInt32?) -> ImmediateReads {
         self.state.withLock { state in
             // Only an idle session's connections and statements may be used here.
-            guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned, self.runner.abort == nil,
+            guard state.machine.isIdle, !state.machine.isClosing, !self.runner.isPinned,
+                !self.runner.transactionEnd.isUnreported,
                 self.runner.stateLoss == nil, !self.runner.goTransaction.isAbandoned
             else { return .impossible }
             return .possible(number.flatMap { self.runner.registry[$0] })
-        }
-    }
-}
-
-// MARK: Actions of the state machine
-
-extension EngineSession {
-    /// Passes an event to the state machine, and performs the action that it returns.
-    ///
-    /// - Parameter thread: The current thread, for an action that runs a slice on it.
-    private func act(at thread: SliceThread = .caller, _ event: (inout Machine) -> Machine.Action) {
-        let (action, alarm) = self.state.withLock { state in
-            let action = event(&state.machine)
-            // Set the flag under the lock, so that it cannot stop the next operation.
-            if case .stopRunning = action { self.stopFlag.set(state.machine.stop) }
-            return (action, Self.updateAlarm(&state))
-        }
-        if let alarm { self.database.setAlarm(for: self.number, at: alarm) }
-        switch action {
-        case .none, .stopRunning: break
-        case .run(let slice): self.run(slice, at: thread)
-        case .schedule(let place): self.schedule(at: place)
-        case .wakeLane: self.database.lane.wake()
-        case .fail(let operation, let reason): self.fail(operation, reason)
-        case .reject(let operation, let reason):
-            self.clock.perform { operation.sink.failure(EngineError(reason)) }
-        }
-    }
-
-    /// Changes the state machine on the thread that runs the slice.
-    private func change<Result: Sendable>(_ body: (inout Machine) -> Result) -> Result {
-        let (result, alarm) = self.state.withLock { state in
-            let result = body(&state.machine)
-            self.stopFlag.set(state.machine.stop)
-            return (result, Self.updateAlarm(&state))
-        }
-        if let alarm { self.database.setAlarm(for: self.number, at: alarm) }
-        return result
-    }
-
-    private static func updateAlarm(_ state: inout State) -> Instant? {
-        var next = state.machine.nextAlarm
-        if !state.machine.isClosing, let own = state.endCheck ?? state.slowTime { next = min(next ?? own, own) }
-        guard let next else { return nil }
-        // An alarm that fires too early is harmless, because it sets the next one.
-        if let alarm = state.alarm, alarm <= next { return nil }
-        state.alarm = next
-        return next
-    }
-
-    private func schedule(at place: SlicePlace) {
-        if place == .lane { return self.database.lane.enqueue(self) }
-        if self.submit(at: place, isOptional: true) { return }
-        let action = self.state.withLock { $0.machine.cannotSchedule() }
-        if case .fail(let operation, let reason) = action {
-            self.clock.perform { self.fail(operation, reason) }
-        } else {
-            // An operation that has begun must be able to end. `submit` fails only after the pool has stopped.
-            _ = self.submit(at: place, isOptional: false)
-        }
-    }
-
-    private func submit(at place: SlicePlace, isOptional: Bool) -> Bool {
-        guard case .pool(let kind) = place else { return self.pool.submit(self, isOptional: false) }
-        return self.pool.submit(self, isOptional: isOptional, for: self.owner, kind: kind)
-    }
-
-    private var owner: JobOwner {
-        JobOwner(connection: self.connection ?? ObjectIdentifier(self), database: ObjectIdentifier(self.database))
-    }
-
-    /// Fails an operation that has not begun.
-    private func fail(_ operation: Execution, _ reason: StopReason) {
-        var error = EngineError(reason)
-        error.awaitedWriteLock = self.runner.isLockedOut(operation)
-        let isAbandoned = self.runner.abandonsTransactionInGo(operation)
-        operation.sink.failure(error)
-        // Pass `nil`, because the failure itself does not affect an open transaction.
-        if let slice = self.delivered(isInTransaction: nil) { return self.putBack(slice) }
-        if isAbandoned { self.abortTransaction(because: reason, includingAutocommit: false) }
-    }
-
-    /// Passes a slice to a pool thread.
-    private func putBack(_ slice: Machine.Slice) {
-        _ = self.submit(at: self.change { $0.putBack(slice) }, isOptional: false)
-    }
-
-    private func delivered(isInTransaction: Bool?, hasSnapshot: Bool = false) -> Machine.Slice? {
-        if isInTransaction == false { self.runner.endAdmission() }
-        return self.change {
-            $0.delivered(now: self.clock.now, isInTransaction: isInTransaction, hasSnapshot: hasSnapshot)
-        }
-    }
-}
-
-// MARK: Slices
-
-extension EngineSession: Job {
-    // Without threads, all jobs run here.
-    func runJob() { self.runSlice(for: self.database.parts.configuration.time == nil ? .ending : nil, at: .ending) }
-
-    func runJob(as query: RunningQuery?) {
-        if let query {
-            self.runSlice(for: .pool(.query), at: .pool(query))
-        } else {
-            self.runSlice(for: .pool(.preparation), at: .preparation)
-        }
-    }
-
-    func stopJob() { self.act { $0.stopForOthers(now: self.clock.now) } }
-
-    /// Runs the scheduled slice. Does nothing if the slice has already run, or if it now needs another kind of thread,
-    /// for which another job was submitted.
-    func runSlice(for place: SlicePlace?, at thread: SliceThread) {
-        if let slice = self.change({ $0.beginSlice(for: place) }) { self.run(slice, at: thread) }
-    }
-
-    /// Runs a slice, and those that follow on the same thread.
-    private func run(_ slice: Machine.Slice, at thread: SliceThread) {
-        var next: Machine.Slice? = slice
-        while let slice = next { next = self.runOnce(slice, at: thread) }
-    }
-
-    private func runOnce(_ slice: Machine.Slice, at thread: SliceThread) -> Machine.Slice? {
-        switch slice {
-        case .begin(let operation):
-            self.runner.begin(operation)
-            return self.advance(after: nil, at: thread)
-        case .proceed(let outcome):
-            return self.advance(after: outcome, at: thread)
-        case .rollBack(let reason):
-            self.runner.rollBack(because: reason)
-            return self.keepOrPutBack(self.delivered(isInTransaction: false), at: thread)
-        case .release:
-            self.runner.releaseOverlay()
-            return self.keepOrPutBack(self.delivered(isInTransaction: nil), at: thread)
-        case .close:
-            self.runner.close()
-            self.closed(self)
-            let completions = self.state.withLock { state in
-                state.machine.closed()
-                defer { state.completions = [] }
-                return state.completions
-            }
-            for completion in completions { completion() }
-            return nil
-        }
-    }
-
-    /// Decides where to run the next slice. A pool thread runs it immediately, unless it begins a request and the
-    /// thread is not in the client's share, has run a long query, or other jobs are waiting.
-    private func keepOrPutBack(_ next: Machine.Slice?, at thread: SliceThread) -> Machine.Slice? {
-        guard let next else { return nil }
-        let isBeginning = if case .begin = next { true } else { false }
-        switch thread {
-        case .pool(let query) where !isBeginning || !(query.isLong || self.pool.isBusy): return next
-        case .ending where !isBeginning: return next
-        // The session holds the write lock, so other writers wait for its next request. Keep that request in the lane,
-        // because a pool thread would only pass it back there.
-        case .lane where isBeginning && self.runner.holdsWriteLock:
-            self.schedule(at: self.change { $0.putBack(next, at: .lane) })
-            return nil
-        default:
-            self.putBack(next)
-            return nil
-        }
-    }
-
-    private func advance(after outcome: CommitOutcome?, at thread: SliceThread) -> Machine.Slice? {
-        switch self.runner.advance(after: outcome, at: thread) {
-        case .paused(let resumes):
-            let holdsWriteLock = self.runner.holdsWriteLock
-            let isPaused = self.change {
-                $0.pause(
-                    now: self.clock.now, holdsWriteLock: holdsWriteLock, isResumed: self.resumes.value != resumes)
-            }
-            return isPaused ? nil : .proceed(nil)
-        case .waitsForWriteLock(let ticket):
-            return self.change { $0.waitForWriteLock(ticket) } ? nil : .proceed(nil)
-        case .moves(let place):
-            // A move to the lane's thread and back costs two thread switches, while all other writers wait for this
-            // transaction. If the lane is idle, the calling thread therefore occupies it, and runs the statement
-            // itself.
-            if case .caller = thread, place == .lane, let role = self.runner.callerInLane, self.database.lane.enter() {
-                defer { self.database.lane.leave() }
-                return self.advance(after: nil, at: role)
-            }
-            self.schedule(at: self.change { $0.move(to: place, now: self.clock.now) })
-            return nil
-        case .waits(let wait):
-            let isDone = self.runner.isCommitting
-            guard let ticket = self.change({ $0.awaitCommit(isDone: isDone) }) else { return .proceed(nil) }
-            // From here on, another thread may be running the session.
-            self.begin(wait, ticket)
-            return nil
-        case .awaitsIndexes(let needed, let progress):
-            guard let ticket = self.change({ $0.awaitCommit(isDone: false) }) else { return .proceed(nil) }
-            self.database.awaitIndexes(needed, after: progress, for: self, ticket)
-            return nil
-        case .finished(let response):
-            self.change { $0.finish() }
-            self.runner.send(response)
-            let (isInTransaction, generation) = (self.runner.isInTransaction, self.runner.overlay?.generation)
-            let hasSnapshot = isInTransaction && self.runner.overlay?.connection.hasSnapshot ?? false
-            let next = self.delivered(isInTransaction: isInTransaction, hasSnapshot: hasSnapshot)
-            // If the overlay was discarded while the response was sent, the session was not notified.
-            if next == nil, isInTransaction, generation != self.database.generation {
-                self.abortTransaction(because: .overlayLost(self.database.lastLoss), includingAutocommit: false)
-            }
-            return self.keepOrPutBack(next, at: thread)
         }
     }
 }

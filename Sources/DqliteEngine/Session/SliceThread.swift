@@ -16,4 +16,12 @@ enum SliceThread {
     case lentToLane
     /// A thread that reports a commit, or that this node is still the leader. It sends responses, but runs no SQL.
     case completion
+
+    /// Whether the thread may compile a statement, which can take long and wait for the disk.
+    var mayCompile: Bool {
+        switch self {
+        case .pool, .ending, .preparation: true
+        case .caller, .lane, .callerInLane, .lentToLane, .completion: false
+        }
+    }
 }

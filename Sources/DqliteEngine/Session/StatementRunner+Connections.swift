@@ -140,8 +140,7 @@ extension StatementRunner {
         guard let overlay = self.overlay else { return }
         self.stopFlag.attach(nil)
         if self.isInTransaction {
-            self.abort = loss.errorOfBystander
-            self.transactionEnd = self.abort
+            self.transactionEnd = .unreported(loss.errorOfBystander)
             // The next writer of an overlay that still exists must find it unlocked.
             if !self.overlayIsVoid { overlay.connection.rollBack() }
         }
@@ -163,7 +162,10 @@ extension StatementRunner {
         guard self.overlayIsVoid else { return nil }
         let (execution, wasPinned) = (self.running, self.isPinned)
         self.checkOverlay()
-        guard execution.run.view == .overlay else { return nil }
+        // A request that has not begun finds the loss in `checkSession`.
+        if case .begin = execution.stage { return nil }
+        // One that has only waited for a thread to compile its statement has no view yet.
+        guard execution.run.view == .overlay || wasPinned else { return nil }
         if case .awaitsWriteLock = execution.stage { self.database.releaseWriteLock(self.number) }
         let isReturningRows = if case .rows = execution.stage { true } else { false }
         if wasPinned || isReturningRows || execution.script.offset > 0 { return self.database.lastLoss }

@@ -35,7 +35,7 @@ extension StatementRunner {
         }
         let counts = Connection.ChangeCounts(latest: state.changes, total: state.totalChanges)
         if let writer = self.overlay {
-            if let place = self.place(from: thread) { return .moves(place) }
+            if let place = Placement(of: self.running, in: self).place(from: thread) { return .moves(place) }
             writer.connection.counts = counts
             sqlite3_set_last_insert_rowid(writer.connection.handle, state.lastInsertRowID)
         }

@@ -6,8 +6,10 @@ extension StatementRunner {
     static let savepoint = "\"dqlite engine\""
 
     /// Runs or continues the request.
-    func run(at thread: SliceThread) throws(EngineError) -> SliceEnd {
-        let execution = self.running
+    ///
+    /// - Parameter gate: Returns what the rows so far have to wait for.
+    func run(_ execution: Execution, at thread: SliceThread, gate: () -> Wait?) throws(EngineError) -> SliceEnd {
+        let placement = Placement(of: execution, in: self)
         while true {
             if self.stopFlag.isSet { throw self.stopped() }
             switch execution.stage {
@@ -66,13 +68,14 @@ extension StatementRunner {
                 self.holdsWriteLock = true
                 execution.stage = .writeLock
             case .ready:
-                if let place = self.place(from: thread) { return .moves(place) }
-                if case .callerInLane = thread, try !self.passesTrial() { return .moves(.lane) }
+                if let place = placement.place(from: thread) { return .moves(place) }
+                if case .callerInLane = thread, try !placement.passesTrial() { return .moves(.lane) }
                 // SQLite never compiles EXPLAIN again, and the schema can have changed while a batch awaited the lock.
                 if self.batchNeedsWriteLock, !execution.run.wasCompiledAgain,
                     self.current.statement.traits.contains(.isExplain)
                 {
-                    return try self.compileAndRunAgain(at: thread)
+                    self.compileAgain(execution)
+                    continue
                 }
                 if self.holdsWriteLock { try self.beginWrite() }
                 let (statement, connection) = self.current
@@ -100,11 +103,12 @@ extension StatementRunner {
                     ? isCheck || execution.run.held != nil : execution.kind == .query || execution.kind == .querySQL
                 {
                     execution.stage = .rows
-                    if let end = try self.streamRows(at: thread) { return end }
+                    if let end = try self.streamRows(of: execution, at: thread, gate: gate) { return end }
                     continue
                 }
                 guard try self.runToEnd() else {
-                    return try self.compileAndRunAgain(at: thread)
+                    self.compileAgain(execution)
+                    continue
                 }
                 try self.endStatement()
                 if isInBatch {
@@ -121,7 +125,7 @@ extension StatementRunner {
                 execution.run = Execution.Run(view: execution.run.view)
                 execution.stage = .compile
             case .rows:
-                if let end = try self.streamRows(at: thread) { return end }
+                if let end = try self.streamRows(of: execution, at: thread, gate: gate) { return end }
             case .committing, .replay:
                 preconditionFailure("the statements have already ended")
             }
@@ -313,9 +317,8 @@ extension StatementRunner {
         connection.authorizer.hasDeniedChange && !self.running.run.wasCompiledAgain
     }
 
-    /// Undoes the statement, compiles it again, and runs it again.
-    private func compileAndRunAgain(at thread: SliceThread) throws(EngineError) -> SliceEnd {
-        let execution = self.running
+    /// Undoes the statement, and lets the request continue with compiling it again.
+    private func compileAgain(_ execution: Execution) {
         self.abandonStatement(execution)
         if let statement = execution.run.statement { self.forget(statement) }
         #if PlantedDefects
@@ -324,7 +327,6 @@ extension StatementRunner {
         execution.run = Execution.Run(
             view: execution.run.view, wasCompiledAgain: true, needsOverlay: execution.run.needsOverlay)
         execution.stage = .compile
-        return try self.run(at: thread)
     }
 
     /// Runs a statement without returning its rows.
@@ -406,16 +408,19 @@ extension StatementRunner {
 
     /// Sends the rows of Query or QuerySQL. After a wait, continues where it stopped.
     ///
-    /// - Returns: `nil` if the next statement of a batch follows.
-    private func streamRows(at thread: SliceThread) throws(EngineError) -> SliceEnd? {
-        let execution = self.running
+    /// - Returns: `nil` if a statement has to be compiled next, such as the next one of a batch.
+    private func streamRows(
+        of execution: Execution, at thread: SliceThread, gate: () -> Wait?
+    ) throws(EngineError) -> SliceEnd? {
         let (statement, connection) = self.current
-        if !execution.run.hasEnded, let place = self.place(from: thread) { return .moves(place) }
+        if !execution.run.hasEnded, let place = Placement(of: execution, in: self).place(from: thread) {
+            return .moves(place)
+        }
         self.beginProgress(of: statement, on: connection)
         defer { connection.authorizer.isVacuuming = false }
         connection.authorizer.isVacuuming = statement.traits.contains(.isVacuum)
         let isFirst = !execution.run.stream.hasStepped
-        let end = connection.running { self.passRows(of: statement) }
+        let end = connection.running { self.passRows(of: statement, gate: gate) }
         if isFirst, !self.holdsWriteLock {
             try connection.definitions?.checkNewSnapshot()
             // The check would replace SQLite's message.
@@ -432,7 +437,7 @@ extension StatementRunner {
             if !statement.traits.contains(.writes), let code = connection.takeFailedRead() { throw self.failure(code) }
             // End the statement before the result, because the sink may pause the result for a long time.
             try self.endStatement()
-            return try self.streamRows(at: thread)
+            return try self.streamRows(of: execution, at: thread, gate: gate)
         case .done:
             if execution.context.isBatch { return try self.endInBatch(statement, on: connection) }
             guard let held = execution.run.held else { return .finished(.rows) }
@@ -453,11 +458,13 @@ extension StatementRunner {
         case .stopped: throw self.stopped()
         case .failed(let code):
             if !execution.run.stream.hasStepped, self.lacksWriteLock(connection) {
-                return try self.compileAndRunAgain(at: thread)
+                self.compileAgain(execution)
+                return nil
             }
             if execution.run.parts.ended == 0, self.turnsOutToNeedOverlay(connection) {
                 self.receiver.discardPart()
-                return try self.compileAndRunAgain(at: thread)
+                self.compileAgain(execution)
+                return nil
             }
             throw self.failure(code)
         case .unsupportedText(let column):
@@ -471,29 +478,29 @@ extension StatementRunner {
     }
 
     /// Encodes rows, and passes them to the receiver.
-    private func passRows(of statement: Statement) -> RowStream.End {
-        if self.running.batch?.isChecking == true { return self.passRows(of: statement, to: DroppedRows()) }
+    private func passRows(of statement: Statement, gate: () -> Wait?) -> RowStream.End {
+        if self.running.batch?.isChecking == true { return self.passRows(of: statement, to: DroppedRows(), gate: gate) }
         let (parts, receiver) = (self.running.run.parts, self.receiver)
         let partSize = self.running.context.isBatch ? .max : self.configuration.partSize
         switch self.encoding {
         case .dqlite:
             let output = EncodedRows<DqliteRowsEncoder>(parts, receiver, self.resumes, partSize: partSize)
-            return self.passRows(of: statement, to: output)
+            return self.passRows(of: statement, to: output, gate: gate)
         case .protobuf:
             let output = EncodedRows<ProtobufRowsEncoder>(
                 parts, receiver, self.resumes, partSize: partSize,
                 hasDeclaredTypes: self.running.context.wantsDeclaredTypes,
                 trailer: self.running.run.hasEnded ? self.trailer(of: statement) : [])
-            return self.passRows(of: statement, to: output)
+            return self.passRows(of: statement, to: output, gate: gate)
         }
     }
 
-    private func passRows(of statement: Statement, to output: some RowOutput) -> RowStream.End {
+    private func passRows(of statement: Statement, to output: some RowOutput, gate: () -> Wait?) -> RowStream.End {
         let execution = self.running
         // Use copies, because the gate accesses the execution too.
         var (stream, output) = (execution.run.stream, output)
         let isHeld = execution.run.held != nil
-        let end = stream.run(statement, into: &output, self.stopFlag) { isHeld ? nil : self.waitOfPart() }
+        let end = stream.run(statement, into: &output, self.stopFlag) { isHeld ? nil : gate() }
         execution.run.stream = stream
         execution.run.parts = output.parts
         return end

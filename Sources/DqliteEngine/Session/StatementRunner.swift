@@ -1,35 +1,17 @@
 internal import CDqliteSQLite
 internal import CReplicaPager
 internal import DqliteProtocol
+internal import DqliteRaft
 
-/// Runs a session's operations on its connections. For reads, the session borrows a connection on the committed view
+/// Runs a session's statements on its connections. For reads, the session borrows a connection on the committed view
 /// for the duration of a request. Everything else runs on the session's own connection on the overlay.
+///
+/// ``Placement`` says whether the current thread may run a statement, and the ``Responder`` when its client may see the
+/// result.
 ///
 /// @unchecked: only the thread that runs the session's slice uses this object. ``SessionStateMachine`` allows one slice
 /// at a time, and the lock around the state machine synchronizes each slice with the next one.
 final class StatementRunner: @unchecked Sendable {
-    /// How a slice ends, and what the session has to do before the next one.
-    enum SliceEnd {
-        /// Send the response with ``send(_:)``.
-        case finished(Execution.Response)
-        /// Wait until the sink accepts more data. See ``ResumeCount``.
-        case paused(resumes: Int)
-        case waitsForWriteLock(WriterQueue.Ticket)
-        /// Continue the operation in another place.
-        case moves(SlicePlace)
-        case waits(Wait)
-        /// Wait until the check of these indexes has got further than `progress`. The statement has not run yet.
-        case awaitsIndexes(IndexLedger.Roots, progress: UInt64)
-
-        /// Whether the operation continues only when a thread is free, or much later.
-        var givesUpThread: Bool {
-            switch self {
-            case .moves, .awaitsIndexes: true
-            case .finished, .paused, .waitsForWriteLock, .waits: false
-            }
-        }
-    }
-
     /// The number of the session, by which the database knows it.
     let number: UInt64
     let database: Database
@@ -64,20 +46,9 @@ final class StatementRunner: @unchecked Sendable {
     var holdsWriteLock = false
     /// Whether the ``Admission`` of the database lists this session as open.
     var isAdmitted = false
-    /// Why the last transaction ended, unless a statement ended it as requested.
-    var transactionEnd: EngineError?
-    /// The error for a transaction that the session has lost between requests. The next request reports it.
-    var abort: EngineError?
+    var transactionEnd = TransactionEnd.asRequested
     /// Why the session has lost its TEMP objects and settings, or `nil` if it has not. All later requests fail.
     var stateLoss: OverlayLoss?
-    /// The newest transaction that an early response may have shown, until another response has waited for it.
-    var shownEarly: OverlayTransaction?
-    /// Whether a round of heartbeats has confirmed the snapshot of the open transaction.
-    var isSnapshotConfirmed = false
-    /// The round that the BEGIN of the open transaction has started, if any.
-    var proofOfBegin: TransactionProof?
-    /// Whether a response under the write lock has left without a proof, which the end of its transaction must bring.
-    var owesProof = false
     /// Whether the client has results from a private copy that this leader has not reproduced yet (rule 86).
     var awaitsReplay = false
     var execution: Execution?
@@ -141,42 +112,41 @@ final class StatementRunner: @unchecked Sendable {
         self.noteTurn(of: execution)
         execution.wasInTransaction = self.isInTransaction
         execution.effects.expectsTransaction = execution.wasInTransaction
-        // The node may have rolled back the transaction since the last request.
-        if !execution.wasInTransaction { self.dropProofOfBegin() }
         execution.earlierState = self.sessionState
         if execution.context.isFromGo { execution.hadSettings = self.hasSettings }
-        execution.gate.term = self.database.newestTerm
-        execution.gate.isProven = execution.context.isCurrent
     }
 
     /// Throws if the request belongs to a transaction that has ended.
     func checkTransaction() throws(EngineError) {
         guard self.running.context.requiresTransaction, !self.isInTransaction else { return }
         // The error below already tells the client about the rollback.
-        self.abort = nil
-        let reason = self.transactionEnd.map { ": \($0.message)" } ?? ""
+        _ = self.transactionEnd.report()
+        let reason = self.transactionEnd.cause.map { ": \($0.message)" } ?? ""
         var error = EngineError(
             code: FailureCode.abortRollback,
             message: "the request was not run because its transaction has ended\(reason)")
-        error.mayQuote = self.transactionEnd?.mayQuote ?? false
+        error.mayQuote = self.transactionEnd.cause?.mayQuote ?? false
         throw error
     }
 
     /// Throws if the session has lost something since its last request. A lost transaction is reported once.
     func checkSession() throws(EngineError) {
         try self.checkTransaction()
-        let abort = self.abort.take()
+        let abort = self.transactionEnd.report()
         if abort != nil { self.running.effects.expectsTransaction = true }
         if let error = self.stateLoss?.errorOfLaterRequests(in: self.encoding) ?? abort { throw error }
         try self.checkWriteSession()
     }
 
-    /// Runs the operation until it ends or has to wait.
+    /// Runs the statements of the request until they have ended or have to wait. If they have ended, call
+    /// ``settle(_:of:gate:)``.
     ///
-    /// - Parameter outcome: The outcome of the commit for which the operation has waited, or `nil` if it has not waited
-    ///   for one, or if the wait ended early.
-    func advance(after outcome: CommitOutcome?, at thread: SliceThread) -> SliceEnd {
-        let execution = self.running
+    /// - Parameters:
+    ///   - loss: Why the rows so far may never be sent, if a wait has found that.
+    ///   - gate: Returns what the rows so far have to wait for.
+    func runSlice(
+        of execution: Execution, after loss: OverlayLoss?, at thread: SliceThread, gate: () -> Wait?
+    ) -> SliceEnd {
         // A long query pauses to let other long queries run. A session that holds the write lock must not pause,
         // because all writers would wait with it.
         if case .pool(let query) = thread, !self.holdsWriteLock { self.stopFlag.query = query }
@@ -184,21 +154,6 @@ final class StatementRunner: @unchecked Sendable {
         let time: Int64? = execution.context.turn?.time
         if let time { rp_fix_time(time) }
         defer { if time != nil { rp_fix_time(0) } }
-        let loss = outcome.flatMap(self.endWait)
-        switch execution.stage {
-        case .committing(let response):
-            if outcome == nil { return self.finish(.stopped(self.stopFlag.reason ?? .interrupted, .waiting)) }
-            guard let loss else { return self.release(response) }
-            if execution.run.view == .overlay { self.loseOverlay(loss) }
-            return self.finish(.lost(loss))
-        case .replay(let held, let part): return self.replay(held, from: part)
-        case .begin:
-            guard let write = execution.context.write, let floor = execution.context.resolvesAfter else { break }
-            // The search for the write's receipt can read megabytes, which is too much for the caller's thread.
-            if case .caller = thread { return .moves(.pool(.preparation)) }
-            do { return self.finish(try self.resolve(write, after: floor)) } catch { return .finished(.failure(error)) }
-        default: break
-        }
         let end: SliceEnd
         let clockReads: UInt64? = execution.context.holdsSnapshot ? rp_clock_reads() : nil
         self.startMeter()
@@ -206,7 +161,7 @@ final class StatementRunner: @unchecked Sendable {
             if self.stopFlag.isSet { throw self.stopped() }
             end =
                 if let loss = self.continueWithoutOverlay() ?? loss { .finished(.lost(loss)) } else {
-                    try self.run(at: thread)
+                    try self.run(execution, at: thread, gate: gate)
                 }
         } catch {
             end = .finished(.failure(error))
@@ -224,12 +179,21 @@ final class StatementRunner: @unchecked Sendable {
             execution.stage = .compile
             self.returnReader()
         }
-        guard case .finished(let response) = end else {
-            self.noteCommits()
-            self.endWrite(with: nil)
-            return end
-        }
-        return self.settle(response)
+        if case .finished = end { return end }
+        self.noteCommits()
+        self.endWrite(with: nil)
+        return end
+    }
+
+    /// Returns an entry that has to be applied before a request may read the committed view (rule 28).
+    func waitOfSnapshot() -> Wait? {
+        let execution = self.running
+        // The overlay has all of this leader's entries. If any node may run the request, that node has waited.
+        guard !execution.context.isCurrent, !execution.context.isBatch, !self.isPinned,
+            execution.kind != .exec, execution.kind != .execSQL,
+            !exchange(&execution.gate.hasAwaitedEntry, with: true)
+        else { return nil }
+        return self.database.unappliedCommit.map(Wait.entry)
     }
 
     func rollsBack(_ reason: StopReason) -> Bool {
@@ -276,8 +240,8 @@ final class StatementRunner: @unchecked Sendable {
     func rollBack(because reason: StopReason) {
         self.reportStop(reason)
         self.overlay?.connection.rollBack()
-        self.transactionEnd = EngineError(reason)
-        if !self.goTransaction.isAbandoned { self.abort = self.transactionEnd }
+        let error = EngineError(reason)
+        self.transactionEnd = self.goTransaction.isAbandoned ? .reported(error) : .unreported(error)
         self.releaseWriteLockUnlessWriting()
         self.checkOverlay()
     }
@@ -313,9 +277,22 @@ final class StatementRunner: @unchecked Sendable {
                 + "start the transaction with BEGIN IMMEDIATE")
     }
 
+    /// Checks in debug builds that the session holds the write lock and runs in the lane. Only then can no commit group
+    /// be cut between two of its steps.
+    func assertMayWrite(file: StaticString = #fileID, line: UInt = #line) {
+        assert(self.holdsWriteLock, "this needs the write lock", file: file, line: line)
+        self.database.lane.assertIsRunning(file: file, line: line)
+    }
+
     func releaseWriteLockUnlessWriting() {
         guard self.holdsWriteLock, self.overlayIsVoid || !(self.overlay?.connection.isWriting ?? false) else { return }
         self.holdsWriteLock = false
         self.database.releaseWriteLock(self.number)
     }
 }
+
+#if PlantedDefects
+    extension StatementRunner {
+        func has(_ defect: EngineDefects) -> Bool { self.configuration.defects.contains(defect) }
+    }
+#endif
