@@ -88,7 +88,11 @@ final class Authorizer {
     /// How often a statement may have changed a setting that outlasts its transaction. Changes of TEMP objects count if
     /// they appear while a statement runs, because its traits do not show them.
     var stateChanges: UInt64 = 0
-    /// How many of these changes were of `foreign_keys`.
+    /// Whether TEMP objects have changed in that way, and whether the session has got something that is neither such an
+    /// object nor a ``ConnectionSetting``. ``TemporaryState`` resets both.
+    var hasChangedTemporary = false
+    var hasLeftUnlistedState = false
+    /// How many of the ``stateChanges`` were of `foreign_keys`.
     var foreignKeyChanges: UInt64 = 0
     /// A migration usually turns foreign keys off and on again, so ask SQLite for that setting.
     var hasChangedMoreThanKeys: Bool { self.stateChanges > self.foreignKeyChanges }
@@ -341,7 +345,9 @@ final class Authorizer {
     private func allowsTemporaryChange() -> Bool {
         self.findings.changesTemporary = true
         self.hasAllowedState = true
-        if !self.isCompiling { self.stateChanges += 1 }
+        guard !self.isCompiling else { return true }
+        self.stateChanges += 1
+        self.hasChangedTemporary = true
         return true
     }
 
@@ -454,6 +460,7 @@ final class Authorizer {
             if writes, Self.isTemporary(database) {
                 if self.isStateless { return self.rejectSetting("temp.\(name)") }
                 self.findings.pragmaIsSetting = true
+                self.hasLeftUnlistedState = true
                 self.hasAllowedState = true
                 self.stateChanges += 1
             }
@@ -499,6 +506,10 @@ final class Authorizer {
             if self.view == .committed { return self.isForOverlay() }
             self.findings.pragmaIsSetting = true
             self.countSetting(name.lowercased(), argument)
+            // SQLite keeps these two for each database, and ignores the name of a database for all others.
+            if Self.isTemporary(database), ["cache_size", "secure_delete"].contains(name.lowercased()) {
+                self.hasLeftUnlistedState = true
+            }
             if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
@@ -522,6 +533,12 @@ final class Authorizer {
             self.foreignKeyChanges += 1
         }
         self.stateChanges += 1
+    }
+
+    /// Call this when the engine gives the connection a setting of a lost session.
+    func noteRestoredSetting(_ name: String) {
+        self.hasAllowedState = true
+        if name == "foreign_keys" { self.foreignKeyChanges += 1 }
     }
 
     private func rejectSetting(_ name: String) -> Bool {

@@ -62,6 +62,7 @@ extension StatementRunner {
     /// Returns the field `end` of a RowsResponse.
     func trailer(changesRows: Bool) -> [UInt8] {
         self.noteCommits()
+        self.updateContents()
         guard var end = self.end else { return [] }
         if changesRows {
             let result = self.result

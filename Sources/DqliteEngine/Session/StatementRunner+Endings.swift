@@ -17,6 +17,7 @@ extension StatementRunner {
         let result = self.mayDifferFromLeader() ? .failure(Self.notOnCopy) : result
         var response = result.isError ? self.abandonRequest(result, stoppedBy: reason) : result
         self.noteCommits()
+        self.updateContents()
         // This is a part of the receipt.
         if case .result(var result) = response, let end = self.end {
             result.end = end

@@ -89,9 +89,8 @@ extension StatementRunner {
                     writer.hasOwnState = true
                     writer.connection.authorizer.hasAllowedState = true
                 }
-                // The authorizer does not see the runs of a compiled statement, and a failed run can leave changes.
                 if !statement.traits.isDisjoint(with: [.changesTemporary, .readsDataVersion]) {
-                    self.stateChanges += 1
+                    self.noteState(before: statement, on: connection)
                 }
                 try self.prepareKeys(for: statement, on: connection)
                 try self.bind()

@@ -38,6 +38,7 @@ final class StatementRunner: @unchecked Sendable {
     var counts = Connection.ChangeCounts()
     /// The version of the session's state, without the part that the authorizer of ``overlay`` has counted.
     var stateChanges: UInt64 = 0
+    var known = KnownContents()
     var goTransaction = GoTransaction.agreed
     var registry = StatementRegistry()
     /// How long the session waits for the write lock.
@@ -112,7 +113,7 @@ final class StatementRunner: @unchecked Sendable {
         self.noteTurn(of: execution)
         execution.wasInTransaction = self.isInTransaction
         execution.effects.expectsTransaction = execution.wasInTransaction
-        execution.earlierState = self.sessionState
+        self.beginSessionState()
         if execution.context.isFromGo { execution.hadSettings = self.hasSettings }
     }
 

@@ -21,7 +21,7 @@ import Testing
         response.heartbeatIntervalMilliseconds = 500
         response.features = [
             .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
-            .sessionState, .followerReads,
+            .sessionState, .followerReads, .sessionContents,
         ]
         if hasTurns { response.features += [.turns, .transparentBatches] }
         return .database(response)

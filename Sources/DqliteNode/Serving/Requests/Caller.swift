@@ -79,7 +79,7 @@ package struct Caller: Sendable {
         var response = DatabaseResponse(
             features: [
                 .sharedConnections, .localReads, .resolve, .awaitChange, .atomicBatch, .namedSessions, .checkedReads,
-                .sessionState, .followerReads,
+                .sessionState, .followerReads, .sessionContents,
             ])
         // A replay or a batch combines up to 1 MiB of requests, and must not fail where each of them would succeed.
         let limits: DqliteNodeConfiguration.Limits = self.node.limits
