@@ -86,13 +86,13 @@ simulate-programs: ## Run the real programs in simulated time with faults (SECON
 
 # SEED=N, NODES=N, TLS=yes, and FAULTS=kill,stop,partition,... are optional.
 torture: ## Run a real cluster under faults and check what clients saw (MINUTES=2)
-	@scripts/install-dependencies sqlite protobuf
+	@scripts/install-dependencies sqlite protobuf go-dqlite python-package
 	@scripts/torture --minutes $(or $(MINUTES),2) $(if $(SEED),--seed $(SEED)) $(if $(NODES),--nodes $(NODES)) \
 	    $(if $(FAULTS),--faults $(FAULTS)) $(if $(filter-out no,$(TLS)),--tls)
 
 # The torture test kills about 20 times in a minute.
 crash-test: ## Repeatedly kill a node under load, and check its data (about KILLS=200 times)
-	@scripts/install-dependencies sqlite protobuf
+	@scripts/install-dependencies sqlite protobuf go-dqlite python-package
 	@scripts/torture --nodes 1 --faults kill --without-hostile-client --minutes $$((($(or $(KILLS),200) + 19) / 20))
 
 # SEED=N, PAGES_PER_SECOND=N, and SMALL_BOUNDS=yes are optional.

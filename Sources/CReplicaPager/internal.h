@@ -242,6 +242,7 @@ struct rp_snapshot {
 void rp_snapshot_open(rp_view *view, rp_snapshot *snapshot);
 void rp_snapshot_close(rp_view *view, rp_snapshot *snapshot); // it need not be open
 bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot, uint64_t sequence);
+bool rp_snapshot_is_outdated(rp_view *view, const rp_snapshot *snapshot);
 uint64_t rp_oldest_snapshot(rp_view *view); // its position, or NO_SNAPSHOT
 bool rp_has_snapshot_in(rp_view *view, const rp_half *half);
 bool rp_is_in_transaction_locked(rp_view *view); // the caller holds the view's mutex

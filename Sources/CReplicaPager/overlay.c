@@ -137,6 +137,11 @@ int rp_connection_gate(sqlite3 *connection, uint64_t *sequence) {
     return rp_view_is_doomed(file->view) ? RP_NOT_LEADER : SQLITE_OK;
 }
 
+bool rp_connection_is_outdated(sqlite3 *connection) {
+    rp_main_file *file = rp_main_file_of(connection);
+    return file != NULL && file->view->kind == RP_OVERLAY && rp_snapshot_is_outdated(file->view, &file->snapshot);
+}
+
 rp_commits rp_connection_take_commits(sqlite3 *connection) {
     rp_main_file *file = rp_main_file_of(connection);
     if (file == NULL) return (rp_commits){0};

@@ -47,6 +47,13 @@ bool rp_snapshot_advance(rp_view *view, rp_snapshot *snapshot, uint64_t sequence
     return is_alone;
 }
 
+bool rp_snapshot_is_outdated(rp_view *view, const rp_snapshot *snapshot) {
+    pthread_mutex_lock(&view->mutex);
+    bool is_outdated = snapshot->half != NULL && snapshot->sequence < view->sequence;
+    pthread_mutex_unlock(&view->mutex);
+    return is_outdated;
+}
+
 uint64_t rp_oldest_snapshot(rp_view *view) {
     uint64_t oldest = NO_SNAPSHOT;
     pthread_mutex_lock(&view->mutex);

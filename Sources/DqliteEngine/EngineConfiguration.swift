@@ -123,6 +123,9 @@ package struct EngineConfiguration: Sendable {
     /// How long a result that does not hold the write lock may wait for the client to read it. After this time, the
     /// request fails.
     package var maximumResultPause: Duration = .seconds(600)
+    /// How long the queries of a deferred transaction may take together, so that the node still checks them if its
+    /// snapshot is outdated (rule 97). The limit applies to each of their three runs.
+    package var maximumRecordedDuration: Duration = .milliseconds(500)
     /// The approximate maximum size of a part of a result, in bytes. A larger row gets its own part.
     package var partSize = 65_536
     /// The largest PRAGMA cache_size that a session may set, in bytes.

@@ -51,6 +51,8 @@
         package static let skipsComparison = EngineDefects(rawValue: 2_097_152)
         /// The round of a deferred BEGIN also proves the session's later transactions.
         package static let proofOutlivesTransaction = EngineDefects(rawValue: 4_194_304)
+        /// Moves a deferred transaction to the newest snapshot without checking its last query.
+        package static let skipsRecordedQuery = EngineDefects(rawValue: 8_388_608)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

@@ -47,7 +47,7 @@ public enum FailureCode {
     public static let unexpectedRow: UInt64 = 100
     /// SQLITE_ABORT_ROLLBACK: the node rolled back the transaction.
     public static let abortRollback: UInt64 = 516
-    /// SQLITE_BUSY_SNAPSHOT: another transaction was committed after this one first read the database.
+    /// SQLITE_BUSY_SNAPSHOT: another transaction has changed what this one has read, or may have done so.
     public static let busySnapshot: UInt64 = 517
     /// SQLITE_CONSTRAINT_FUNCTION: a statement of a batch has changed another number of rows than it requires.
     public static let unexpectedChanges: UInt64 = 1043

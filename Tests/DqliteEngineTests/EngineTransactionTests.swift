@@ -96,7 +96,7 @@ struct EngineTransactionTests {
         try two.exec("INSERT INTO t VALUES (1)")
     }
 
-    @Test("a deferred transaction that has read cannot write after another session commits")
+    @Test("a deferred transaction that has read cannot write after another session changes its result")
     func staleSnapshot() throws {
         let engine = try TestEngine()
         let (one, two) = (try engine.session(), try engine.session())

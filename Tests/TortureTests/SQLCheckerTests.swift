@@ -55,6 +55,20 @@ import TortureChecks
         #expect(self.kinds(self.first, mixed) == [.answer])
     }
 
+    @Test func deferredTransactionMovesOnlyToAStateWithTheSameResults() {
+        func kinds(_ sql: String, _ value: Int, begin: String = "BEGIN") -> [Violation.Kind] {
+            let transaction = self.unit(
+                2, at: 0, (.control(begin), .success), (.query(SQLStatement(.read, sql)), Self.value(value)),
+                (Self.increment, Self.changes(1)), (.commit, .success))
+            let between = self.unit(1, at: 14, (Self.increment, Self.changes(1)))
+            return self.kinds(between, transaction, journal: [1, 2])
+        }
+        #expect(kinds("SELECT count(*) AS v FROM t", 1) == [])
+        #expect(kinds("SELECT count(*) AS v FROM t", 1, begin: "BEGIN IMMEDIATE") == [.answer])
+        #expect(kinds("SELECT v FROM t", 0) == [.answer])
+        #expect(kinds("SELECT v FROM t", 1) == [.answer])
+    }
+
     @Test func readMustNotGoBackward() {
         let early = self.unit(2, at: 12, (Self.read, Self.value(1)))
         #expect(self.kinds(self.first, early, self.unit(3, at: 14, (Self.read, Self.value(0)))) == [.stale])

@@ -293,6 +293,9 @@ int rp_connection_open(rp_database *database, rp_view_kind kind, struct sqlite3 
 /// transaction is applied. Stores the number but returns RP_NOT_LEADER if the overlay is doomed.
 int rp_connection_gate(struct sqlite3 *connection, uint64_t *sequence);
 
+/// Returns `true` if this overlay connection has an open snapshot that lacks a transaction of the overlay.
+bool rp_connection_is_outdated(struct sqlite3 *connection);
+
 /// The sequence numbers of the first and the last of some transactions, or zeros if there are none.
 typedef struct rp_commits {
     uint64_t first, last;

@@ -30,8 +30,8 @@ public struct DqliteTransaction: DqliteQueryable {
         /// Acquires the write lock immediately, and waits for it if necessary. No other transaction can write until
         /// this one ends.
         case immediate = "BEGIN IMMEDIATE"
-        /// Acquires the write lock with the first write, which fails if another transaction has written since the first
-        /// read.
+        /// Acquires the write lock with the first write, which fails if another transaction has changed the result of
+        /// an earlier query. "Deferred transactions" in docs/sql.md has the other conditions.
         case deferred = "BEGIN DEFERRED"
         /// The same as ``immediate``, because all dqlite databases are in WAL mode.
         case exclusive = "BEGIN EXCLUSIVE"

@@ -13,6 +13,8 @@ final class Writer: @unchecked Sendable {
     /// Whether the connection has TEMP objects or changed settings, or has shown its `data_version`.
     var hasOwnState = false
     var keys = TransactionKeys()
+    /// The reads of the open transaction, as long as it may move to a newer snapshot (rule 97).
+    var reads: ReadRecord?
     #if PlantedDefects
         /// See ``EngineDefects/trustsSnapshotBeforeItOpens``.
         var trustsSnapshot = false
@@ -31,6 +33,9 @@ final class Writer: @unchecked Sendable {
         let result = rp_connection_gate(self.connection.handle, &sequence)
         return (self.transaction(sequence), result == RP_NOT_LEADER)
     }
+
+    /// Whether another transaction was committed since the connection has opened its snapshot, so that it cannot write.
+    var hasOutdatedSnapshot: Bool { rp_connection_is_outdated(self.connection.handle) }
 
     /// Returns the transactions that the connection has added to the overlay since the last call, or `nil`.
     func takeCommits() -> (first: OverlayTransaction, last: OverlayTransaction)? {

@@ -60,6 +60,7 @@ extension Writer {
     /// Forgets a transaction that has ended. Errors and limits end one in many places, so call this before each
     /// statement is compiled instead.
     func forgetEndedTransaction() {
+        if self.reads != nil, self.connection.isInAutocommit { self.reads = nil }
         guard self.keys.areSuspended || self.keys.drops.isActive, self.connection.isInAutocommit else { return }
         self.restore(TransactionKeys())
     }

@@ -125,6 +125,10 @@ final class Authorizer {
     var hasSeenDefinition = false
     /// Whether the SQL that an extension runs must leave the transaction alone, because it adopts new definitions.
     var keepsTransaction = false
+    /// How often a statement has set each of the ``PragmaPolicy/querySettings``.
+    private(set) var querySettings: [String: Int] = [:]
+    /// Collects the functions of all statements that SQLite compiles, unless it is `nil`.
+    var calledFunctions: Set<DefinitionKey>?
     /// Whether SQLite has to skip the last action instead of rejecting the statement.
     private var skipsAction = false
     private var connection: OpaquePointer?
@@ -359,6 +363,7 @@ final class Authorizer {
 
     private func allowsFunction(_ name: UnsafePointer<CChar>?) -> Bool {
         guard let name else { return true }
+        self.calledFunctions?.insert(DefinitionKey(.function, String(cString: name)))
         // Without a reason, the response has SQLite's message, which ``ConnectionDefinitions`` explains.
         if self.missingFunctions.contains(where: { sqlite3_stricmp(name, $0) == 0 }) { return false }
         if sqlite3_stricmp(name, "like") == 0 || sqlite3_stricmp(name, "glob") == 0 { self.findings.patternCount += 1 }
@@ -511,6 +516,9 @@ final class Authorizer {
                 self.hasLeftUnlistedState = true
             }
             if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
+            if PragmaPolicy.querySettings.contains(name.lowercased()) {
+                self.querySettings[name.lowercased(), default: 0] += 1
+            }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
             } else {

@@ -169,12 +169,14 @@ final class Connection {
     var hasSnapshot: Bool { sqlite3_txn_state(self.handle, "main") != SQLITE_TXN_NONE }
 
     /// Whether no transaction is open, and no statement is running.
-    var isIdle: Bool {
+    var isIdle: Bool { !self.hasActiveStatement && self.isInAutocommit && !self.hasSnapshot }
+
+    var hasActiveStatement: Bool {
         var next = sqlite3_next_stmt(self.handle, nil)
         while let statement = next, sqlite3_stmt_busy(statement) == 0 {
             next = sqlite3_next_stmt(self.handle, statement)
         }
-        return next == nil && self.isInAutocommit && !self.hasSnapshot
+        return next != nil
     }
 
     /// The last inserted rowid and the number of changed rows, for the response to Exec and ExecSQL. The connection

@@ -100,6 +100,11 @@ enum PragmaPolicy {
         "cell_size_check", "secure_delete", "trusted_schema",
     ]
 
+    /// The ``settings`` that can change the rows of a query, or their order.
+    static let querySettings: Set<String> = [
+        "automatic_index", "case_sensitive_like", "ignore_check_constraints", "reverse_unordered_selects",
+    ]
+
     private static let schemaPragmas: Set<String> = [
         "table_info", "table_xinfo", "table_list", "index_list", "index_info", "index_xinfo", "foreign_key_list",
         "foreign_key_check", "database_list", "collation_list", "function_list", "module_list", "pragma_list",

@@ -32,6 +32,8 @@ final class Progress {
     var mistake: String?
     /// The size of the page cache at which statements are interrupted, in bytes, or `nil` if it has no such limit.
     var maximumCacheSize: Int?
+    /// The value of ``now`` after which statements are interrupted, or `nil` if there is none.
+    var deadline: Int64?
     private let connection: OpaquePointer
     /// Returns the simulated time, or is `nil` outside of simulations.
     private let time: (@Sendable () -> Instant)?
@@ -113,6 +115,7 @@ final class Progress {
     func mayContinue() -> Bool {
         if self.stopFlag.stopsOnlyBetweenRows { return true }
         if self.stopFlag.isSet || self.exceedsCacheSize { return false }
+        if let deadline = self.deadline, self.now > deadline { return false }
         self.checks += 1
         guard self.isBrief else {
             guard self.checks % Self.checksPerQuantum == 0 else { return true }

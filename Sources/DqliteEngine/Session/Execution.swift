@@ -93,6 +93,8 @@ final class Execution: @unchecked Sendable {
         var needsProof = false
         /// Whether this node has been the leader since the request began, or the request accepts an older state.
         var isProven = false
+        /// Whether the transaction has moved to another snapshot (rule 97), which no earlier round has confirmed.
+        var hasNewSnapshot = false
         /// Whether the lease is enough, because the response shows no rows.
         var acceptsLease = false
         /// Whether the current wait is for the transaction's ``TransactionProof``.

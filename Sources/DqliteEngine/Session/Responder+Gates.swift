@@ -166,6 +166,7 @@ extension Responder {
 
     /// Returns the first condition of the gate that does not hold yet, or `nil` if all of them hold.
     func nextWait(of execution: Execution) -> Wait? {
+        if exchange(&execution.gate.hasNewSnapshot, with: false) { self.isSnapshotConfirmed = false }
         if let transaction = execution.gate.transaction {
             guard self.database.outcome(of: transaction) == .committed else { return .commit(transaction) }
             execution.gate.transaction = nil

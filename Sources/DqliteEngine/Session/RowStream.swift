@@ -29,6 +29,8 @@ struct RowStream {
 
     private var next = Next.step
     private(set) var hasStepped = false
+    /// The number of rows that SQLite has returned.
+    private(set) var rowCount = 0
     /// Whether the statement is a write that has nothing left to do but to return its rows.
     private(set) var hasMadeChanges = false
     /// Whether the number of columns has changed since the last run of the statement.
@@ -63,6 +65,7 @@ struct RowStream {
                     self.digest?.addColumns(of: statement)
                     return .statementEnded
                 }
+                self.rowCount &+= 1
                 if self.digest?.addRow(of: statement) == false { return .failed(ResultCode(SQLITE_NOMEM)) }
                 continue
             case .row:

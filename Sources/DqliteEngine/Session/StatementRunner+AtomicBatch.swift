@@ -2,7 +2,7 @@ internal import DqliteProtocol
 
 /// Runs the statements of an ``AtomicBatch`` in one transaction or savepoint (rule 65).
 extension StatementRunner {
-    private static let batchSavepoint = "\"dqlite batch\""
+    static let batchSavepoint = "\"dqlite batch\""
 
     /// Whether the batch needs the write lock for its own transaction, whatever its first statement does. A later write
     /// could otherwise find the snapshot outdated.

@@ -75,6 +75,13 @@ extension StatementRunner {
         statement.traits.contains(.needsOverlay) && !(statement.traits.contains(.readsSession) && self.readsNewSession)
     }
 
+    /// Opens a connection on the overlay of the session's own one, like that of a new session.
+    func connectWriter() throws(EngineError) -> Writer {
+        Writer(
+            connection: try self.connect(.overlay), generation: self.overlay?.generation ?? 0,
+            statementCapacity: self.configuration.statementCacheCapacity)
+    }
+
     private func connectOverlay() throws(EngineError) -> Connection {
         #if PlantedDefects
             if self.configuration.defects.contains(.sharesWriter) {

@@ -48,6 +48,7 @@ extension StatementRunner {
     /// - Returns: Its response.
     private func abandonRequest(_ error: Execution.Response, stoppedBy reason: StopReason?) -> Execution.Response {
         let execution = self.running
+        self.recordFailure(stoppedBy: reason)
         let losesShownWrite: Bool = self.isShowingWrite && !self.keepShownWrite(stoppedBy: reason)
         var moment: Execution.Moment = execution.run.hasEnded ? .finished : .running
         if reason != nil, self.isLockedOut(execution) { moment = .lockedOut }

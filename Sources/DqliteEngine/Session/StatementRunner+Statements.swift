@@ -58,6 +58,7 @@ extension StatementRunner {
                 }
             case .writeLock:
                 try self.checkAbandonedTransaction(before: self.current.statement, on: self.current.connection)
+                if let place = try self.digestReads(before: self.current.statement, at: thread) { return .moves(place) }
                 if let ticket = try self.acquireWriteLock() {
                     execution.stage = .awaitsWriteLock
                     return .waitsForWriteLock(ticket)
@@ -77,7 +78,10 @@ extension StatementRunner {
                     self.compileAgain(execution)
                     continue
                 }
-                if self.holdsWriteLock { try self.beginWrite() }
+                if self.holdsWriteLock {
+                    try self.beginWrite()
+                    try self.renewSnapshot()
+                }
                 let (statement, connection) = self.current
                 let isInBatch = execution.context.isBatch
                 try self.prepareDefinitions(for: statement, on: connection)
@@ -385,6 +389,7 @@ extension StatementRunner {
             self.snapshot.noteUnrecordedRead()
         }
         if traits.contains(.changesTemporary) { self.overlay?.hasOwnState = true }
+        self.record(statement, on: connection)
         self.noteEnd(of: statement)
         // A session without the write lock has written nothing.
         if connection.isInAutocommit, self.holdsWriteLock, !traits.isDisjoint(with: [.writes, .mayCommit]) {

@@ -17,7 +17,7 @@
         case acknowledgesBeforeDurable, removesAnyVote, leadsWithoutApplying, suspicionEndsPromise
         case confirmsEarlyResponses, keepsProofAfterRestart, trustsSnapshotBeforeItOpens, takesAnyCommitAsProof
         case hidesLostSession, deniesStatementThatRan, provesOnlySomeErrors, reservesOnlyWhenApplied
-        case ignoresFailedRead, usesAnyVersion, ignoresLastRead, keepsWaitingAfterChange
+        case ignoresFailedRead, usesAnyVersion, ignoresLastRead, keepsWaitingAfterChange, skipsRecordedQuery
         /// A node in repair forgets to which cluster its old files belong (rule 45).
         case formsDuringRepair
         /// The directory that a move has left behind keeps its vote (rule 83).
@@ -55,6 +55,7 @@
             case .usesAnyVersion: .usesAnyVersion
             case .ignoresLastRead: .ignoresLastRead
             case .keepsWaitingAfterChange: .keepsWaitingAfterChange
+            case .skipsRecordedQuery: .skipsRecordedQuery
             default: []
             }
         }

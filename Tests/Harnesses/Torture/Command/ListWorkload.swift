@@ -14,7 +14,7 @@ struct ListWorkload: Workload {
 
     /// Returns the number of a random list. Every two seconds, six new lists replace the previous ones, so that none
     /// becomes long.
-    private func list(_ random: inout SeededRandom) -> Int {
+    func list(_ random: inout SeededRandom) -> Int {
         Int(self.recorder.run.clock.now.components.seconds / 2) * 6 + random.below(6)
     }
 

@@ -54,6 +54,10 @@ struct Torture: AsyncParsableCommand {
             """,
         transform: { Programs(folder: URL(filePath: $0)) })
     var upgradeFrom: Programs?
+    @Option(
+        help: "A program that runs deferred transactions in another language. scripts/torture builds two of them.",
+        transform: { URL(filePath: $0) })
+    var deferredClient: [URL] = []
 
     private static var kindNames: String { Self.names(Fault.Kind.real) }
 
@@ -113,7 +117,7 @@ struct Torture: AsyncParsableCommand {
                 faults: isUpgrade ? [] : self.faults, ways: self.damage,
                 hasHostileClient: !self.withoutHostileClient && !isUpgrade,
                 isVerbose: self.verbose, logLevel: self.logLevel, plantsLostWrites: self.plantLostWrite,
-                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom),
+                hasPlantedDefect: self.plantDefect, released: self.upgradeFrom, deferredClients: self.deferredClient),
             directory: directory)
         if run.settings.hasEarlyResponses { setenv("DQLITE_EARLY_RESPONSES", "yes", 1) }
         let report: Report

@@ -22,6 +22,8 @@ struct TortureRun {
         var hasPlantedDefect: Bool
         /// The programs that create the cluster. If there are any, ``UpgradeScenario`` replaces the random faults.
         var released: Programs?
+        /// The programs of the ``DeferredClient``s.
+        var deferredClients: [URL]
 
         /// Nodes with the planted defect return wrong rows forever.
         var checksReads: Bool { !self.hasPlantedDefect }
@@ -143,6 +145,9 @@ struct TortureRun {
                         hasEarlyResponses: settings.hasEarlyResponses, logger: logger)
                     group.addTask { await workload.perform(seed: settings.seed) }
                 }
+                for client in self.deferredClients(nodes) {
+                    group.addTask { await client.perform(seed: settings.seed) }
+                }
                 if let backups { group.addTask { await backups.run(seed: settings.seed) } }
                 if let released = settings.released {
                     let client = self.commandLineClient(released, nodes)
@@ -263,6 +268,15 @@ struct TortureRun {
             number: self.workloads.count * self.settings.clients + 2, members: nodes.addresses,
             workload: self.workloads.compactMap { $0 as? SetWorkload }[0],
             file: self.directory.appending(path: "backup.db").path(percentEncoded: false))
+    }
+
+    private func deferredClients(_ nodes: [TortureNode]) -> [DeferredClient] {
+        self.settings.deferredClients.enumerated().map { index, program in
+            DeferredClient(
+                number: self.workloads.count * self.settings.clients + 3 + index, program: program,
+                members: nodes.addresses, workload: self.workloads.compactMap { $0 as? ListWorkload }[0],
+                directory: self.directory)
+        }
     }
 
     private func readScenario(_ nodes: [TortureNode], _ logger: Logger) -> ReadScenario {

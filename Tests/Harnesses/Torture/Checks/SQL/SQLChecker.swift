@@ -168,7 +168,13 @@ package struct SQLChecker {
 
         // The others share one state. Each of them proves the oldest state that explains it and all before it.
         var (unexplained, closest) = (answers, floor.state)
-        for state in states(until: end(answers.first)) {
+        // At its first write, a deferred transaction can move to a newer state with the same results (rule 97).
+        let write = unit.calls.firstIndex { $0.request.kind == .write || $0.request.kind == .mark } ?? .max
+        let isDeferred = answers.first.map { unit.calls[$0].request.kind == .read } ?? false
+        let moved = isDeferred ? answers.first { $0 >= write } : nil
+        for state in states(until: end(moved ?? answers.first)) {
+            // The responses before that write also need a state of their own time.
+            if sent[state] > end(answers.first), unexplained.first ?? .max < write { break }
             let replay = replay(in: state, self)
             replays[state] = nil
             let wrong = answers.first { !replay.explains(unit.calls[$0], at: $0) } ?? .max
