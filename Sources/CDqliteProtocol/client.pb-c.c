@@ -2032,6 +2032,96 @@ void   dqlite__session_state__free_unpacked
   assert(message->base.descriptor == &dqlite__session_state__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__session_contents__init
+                     (Dqlite__SessionContents         *message)
+{
+  static const Dqlite__SessionContents init_value = DQLITE__SESSION_CONTENTS__INIT;
+  *message = init_value;
+}
+size_t dqlite__session_contents__get_packed_size
+                     (const Dqlite__SessionContents *message)
+{
+  assert(message->base.descriptor == &dqlite__session_contents__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__session_contents__pack
+                     (const Dqlite__SessionContents *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__session_contents__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__session_contents__pack_to_buffer
+                     (const Dqlite__SessionContents *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__session_contents__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__SessionContents *
+       dqlite__session_contents__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__SessionContents *)
+     protobuf_c_message_unpack (&dqlite__session_contents__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__session_contents__free_unpacked
+                     (Dqlite__SessionContents *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__session_contents__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
+void   dqlite__session_setting__init
+                     (Dqlite__SessionSetting         *message)
+{
+  static const Dqlite__SessionSetting init_value = DQLITE__SESSION_SETTING__INIT;
+  *message = init_value;
+}
+size_t dqlite__session_setting__get_packed_size
+                     (const Dqlite__SessionSetting *message)
+{
+  assert(message->base.descriptor == &dqlite__session_setting__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__session_setting__pack
+                     (const Dqlite__SessionSetting *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__session_setting__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__session_setting__pack_to_buffer
+                     (const Dqlite__SessionSetting *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__session_setting__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__SessionSetting *
+       dqlite__session_setting__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__SessionSetting *)
+     protobuf_c_message_unpack (&dqlite__session_setting__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__session_setting__free_unpacked
+                     (Dqlite__SessionSetting *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__session_setting__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__resume_session_request__init
                      (Dqlite__ResumeSessionRequest         *message)
 {
@@ -5768,7 +5858,7 @@ const ProtobufCMessageDescriptor dqlite__statement_end__descriptor =
   (ProtobufCMessageInit) dqlite__statement_end__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__session_state__field_descriptors[4] =
+static const ProtobufCFieldDescriptor dqlite__session_state__field_descriptors[5] =
 {
   {
     "version",
@@ -5818,9 +5908,22 @@ static const ProtobufCFieldDescriptor dqlite__session_state__field_descriptors[4
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "contents",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__SessionState, optional_contents_case),
+    offsetof(Dqlite__SessionState, contents),
+    &dqlite__session_contents__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__session_state__field_indices_by_name[] = {
   2,   /* field[2] = changes */
+  4,   /* field[4] = contents */
   1,   /* field[1] = last_insert_rowid */
   3,   /* field[3] = total_changes */
   0,   /* field[0] = version */
@@ -5828,7 +5931,7 @@ static const unsigned dqlite__session_state__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__session_state__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor dqlite__session_state__descriptor =
 {
@@ -5838,11 +5941,139 @@ const ProtobufCMessageDescriptor dqlite__session_state__descriptor =
   "Dqlite__SessionState",
   "dqlite",
   sizeof(Dqlite__SessionState),
-  4,
+  5,
   dqlite__session_state__field_descriptors,
   dqlite__session_state__field_indices_by_name,
   1,  dqlite__session_state__number_ranges,
   (ProtobufCMessageInit) dqlite__session_state__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__session_contents__field_descriptors[3] =
+{
+  {
+    "settings",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__SessionContents, n_settings),
+    offsetof(Dqlite__SessionContents, settings),
+    &dqlite__session_setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "temporary_version",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionContents, temporary_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_changing_temporary",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionContents, is_changing_temporary),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__session_contents__field_indices_by_name[] = {
+  2,   /* field[2] = is_changing_temporary */
+  0,   /* field[0] = settings */
+  1,   /* field[1] = temporary_version */
+};
+static const ProtobufCIntRange dqlite__session_contents__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__session_contents__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.SessionContents",
+  "SessionContents",
+  "Dqlite__SessionContents",
+  "dqlite",
+  sizeof(Dqlite__SessionContents),
+  3,
+  dqlite__session_contents__field_descriptors,
+  dqlite__session_contents__field_indices_by_name,
+  1,  dqlite__session_contents__number_ranges,
+  (ProtobufCMessageInit) dqlite__session_contents__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__session_setting__field_descriptors[3] =
+{
+  {
+    "name",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionSetting, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "value",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionSetting, value),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_hint",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__SessionSetting, is_hint),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__session_setting__field_indices_by_name[] = {
+  2,   /* field[2] = is_hint */
+  0,   /* field[0] = name */
+  1,   /* field[1] = value */
+};
+static const ProtobufCIntRange dqlite__session_setting__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor dqlite__session_setting__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.SessionSetting",
+  "SessionSetting",
+  "Dqlite__SessionSetting",
+  "dqlite",
+  sizeof(Dqlite__SessionSetting),
+  3,
+  dqlite__session_setting__field_descriptors,
+  dqlite__session_setting__field_indices_by_name,
+  1,  dqlite__session_setting__number_ranges,
+  (ProtobufCMessageInit) dqlite__session_setting__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__resume_session_request__field_descriptors[1] =
@@ -8546,7 +8777,7 @@ const ProtobufCEnumDescriptor dqlite__write_outcome__descriptor =
   dqlite__write_outcome__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[12] =
+static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[13] =
 {
   { "FEATURE_UNSPECIFIED", "DQLITE__FEATURE__FEATURE_UNSPECIFIED", 0 },
   { "FEATURE_SHARED_CONNECTIONS", "DQLITE__FEATURE__FEATURE_SHARED_CONNECTIONS", 1 },
@@ -8560,11 +8791,12 @@ static const ProtobufCEnumValue dqlite__feature__enum_values_by_number[12] =
   { "FEATURE_SESSION_STATE", "DQLITE__FEATURE__FEATURE_SESSION_STATE", 9 },
   { "FEATURE_TRANSPARENT_BATCHES", "DQLITE__FEATURE__FEATURE_TRANSPARENT_BATCHES", 10 },
   { "FEATURE_FOLLOWER_READS", "DQLITE__FEATURE__FEATURE_FOLLOWER_READS", 11 },
+  { "FEATURE_SESSION_CONTENTS", "DQLITE__FEATURE__FEATURE_SESSION_CONTENTS", 12 },
 };
 static const ProtobufCIntRange dqlite__feature__value_ranges[] = {
-{0, 0},{0, 12}
+{0, 0},{0, 13}
 };
-static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[12] =
+static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[13] =
 {
   { "FEATURE_ATOMIC_BATCH", 5 },
   { "FEATURE_AWAIT_CHANGE", 4 },
@@ -8573,6 +8805,7 @@ static const ProtobufCEnumValueIndex dqlite__feature__enum_values_by_name[12] =
   { "FEATURE_LOCAL_READS", 2 },
   { "FEATURE_NAMED_SESSIONS", 6 },
   { "FEATURE_RESOLVE", 3 },
+  { "FEATURE_SESSION_CONTENTS", 12 },
   { "FEATURE_SESSION_STATE", 9 },
   { "FEATURE_SHARED_CONNECTIONS", 1 },
   { "FEATURE_TRANSPARENT_BATCHES", 10 },
@@ -8586,9 +8819,9 @@ const ProtobufCEnumDescriptor dqlite__feature__descriptor =
   "Feature",
   "Dqlite__Feature",
   "dqlite",
-  12,
+  13,
   dqlite__feature__enum_values_by_number,
-  12,
+  13,
   dqlite__feature__enum_values_by_name,
   1,
   dqlite__feature__value_ranges,

@@ -61,6 +61,8 @@ typedef struct Dqlite__WeightRequest Dqlite__WeightRequest;
 typedef struct Dqlite__FailureResponse Dqlite__FailureResponse;
 typedef struct Dqlite__StatementEnd Dqlite__StatementEnd;
 typedef struct Dqlite__SessionState Dqlite__SessionState;
+typedef struct Dqlite__SessionContents Dqlite__SessionContents;
+typedef struct Dqlite__SessionSetting Dqlite__SessionSetting;
 typedef struct Dqlite__ResumeSessionRequest Dqlite__ResumeSessionRequest;
 typedef struct Dqlite__ServerResponse Dqlite__ServerResponse;
 typedef struct Dqlite__LegacyServerResponse Dqlite__LegacyServerResponse;
@@ -189,7 +191,11 @@ typedef enum _Dqlite__Feature {
   /*
    * The node knows READ_CONSISTENCY_ANY_NODE. As the leader, its reads see everything that a follower has shown.
    */
-  DQLITE__FEATURE__FEATURE_FOLLOWER_READS = 11
+  DQLITE__FEATURE__FEATURE_FOLLOWER_READS = 11,
+  /*
+   * The node reports the field `contents` of SessionState, and ResumeSessionRequest restores its settings.
+   */
+  DQLITE__FEATURE__FEATURE_SESSION_CONTENTS = 12
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FEATURE)
 } Dqlite__Feature;
 
@@ -1178,6 +1184,12 @@ struct  Dqlite__StatementEnd
     , 0, 0, 0, 0, 0, DQLITE__STATEMENT_END__OPTIONAL_SESSION__NOT_SET, {0} }
 
 
+typedef enum {
+  DQLITE__SESSION_STATE__OPTIONAL_CONTENTS__NOT_SET = 0,
+  DQLITE__SESSION_STATE__OPTIONAL_CONTENTS_CONTENTS = 5
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__SESSION_STATE__OPTIONAL_CONTENTS__CASE)
+} Dqlite__SessionState__OptionalContentsCase;
+
 /*
  * The state of a session, apart from its transaction and its prepared statements.
  */
@@ -1200,21 +1212,76 @@ struct  Dqlite__SessionState
    * The result of the SQL function `total_changes`.
    */
   int64_t total_changes;
+  Dqlite__SessionState__OptionalContentsCase optional_contents_case;
+  union {
+    Dqlite__SessionContents *contents;
+  };
 };
 #define DQLITE__SESSION_STATE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_state__descriptor) \
-    , 0, 0, 0, 0 }
+    , 0, 0, 0, 0, DQLITE__SESSION_STATE__OPTIONAL_CONTENTS__NOT_SET, {0} }
 
 
 /*
- * Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the values of
- * a lost session. The node refuses this in session 0.
+ * What a session holds, and a new one lacks.
+ */
+struct  Dqlite__SessionContents
+{
+  ProtobufCMessage base;
+  /*
+   * The settings that differ from their defaults, in the order of their names.
+   */
+  size_t n_settings;
+  Dqlite__SessionSetting **settings;
+  /*
+   * Zero if the session has nothing that ResumeSessionRequest cannot restore, such as TEMP objects. Otherwise, a number
+   * that rises when those or their rows may have changed. Changes of the open transaction count when it commits.
+   */
+  uint64_t temporary_version;
+  /*
+   * Whether a commit of the open transaction may change `temporary_version`.
+   */
+  protobuf_c_boolean is_changing_temporary;
+};
+#define DQLITE__SESSION_CONTENTS__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_contents__descriptor) \
+    , 0,NULL, 0, 0 }
+
+
+/*
+ * A setting of a session.
+ */
+struct  Dqlite__SessionSetting
+{
+  ProtobufCMessage base;
+  /*
+   * The name of its PRAGMA, in lowercase.
+   */
+  char *name;
+  /*
+   * The number that this PRAGMA reports, or 1 if it is on and cannot be read.
+   */
+  int64_t value;
+  /*
+   * Whether it concerns only speed or waiting, so that no result depends on it.
+   */
+  protobuf_c_boolean is_hint;
+};
+#define DQLITE__SESSION_SETTING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__session_setting__descriptor) \
+    , (char *)protobuf_c_empty_string, 0, 0 }
+
+
+/*
+ * Makes a session continue from the state of a lost one: the SQL functions `last_insert_rowid`, `changes`, and
+ * `total_changes`, and with FEATURE_SESSION_CONTENTS its settings. The node refuses this in session 0.
  */
 struct  Dqlite__ResumeSessionRequest
 {
   ProtobufCMessage base;
   /*
-   * The last state of the lost session. The node ignores its `version`.
+   * The last state of the lost session. If it has `contents`, the session gets those settings, and the defaults of all
+   * others. The node ignores both versions and both flags.
    */
   Dqlite__SessionState *state;
 };
@@ -3065,6 +3132,44 @@ Dqlite__SessionState *
 void   dqlite__session_state__free_unpacked
                      (Dqlite__SessionState *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__SessionContents methods */
+void   dqlite__session_contents__init
+                     (Dqlite__SessionContents         *message);
+size_t dqlite__session_contents__get_packed_size
+                     (const Dqlite__SessionContents   *message);
+size_t dqlite__session_contents__pack
+                     (const Dqlite__SessionContents   *message,
+                      uint8_t             *out);
+size_t dqlite__session_contents__pack_to_buffer
+                     (const Dqlite__SessionContents   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__SessionContents *
+       dqlite__session_contents__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__session_contents__free_unpacked
+                     (Dqlite__SessionContents *message,
+                      ProtobufCAllocator *allocator);
+/* Dqlite__SessionSetting methods */
+void   dqlite__session_setting__init
+                     (Dqlite__SessionSetting         *message);
+size_t dqlite__session_setting__get_packed_size
+                     (const Dqlite__SessionSetting   *message);
+size_t dqlite__session_setting__pack
+                     (const Dqlite__SessionSetting   *message,
+                      uint8_t             *out);
+size_t dqlite__session_setting__pack_to_buffer
+                     (const Dqlite__SessionSetting   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__SessionSetting *
+       dqlite__session_setting__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__session_setting__free_unpacked
+                     (Dqlite__SessionSetting *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__ResumeSessionRequest methods */
 void   dqlite__resume_session_request__init
                      (Dqlite__ResumeSessionRequest         *message);
@@ -3791,6 +3896,12 @@ typedef void (*Dqlite__StatementEnd_Closure)
 typedef void (*Dqlite__SessionState_Closure)
                  (const Dqlite__SessionState *message,
                   void *closure_data);
+typedef void (*Dqlite__SessionContents_Closure)
+                 (const Dqlite__SessionContents *message,
+                  void *closure_data);
+typedef void (*Dqlite__SessionSetting_Closure)
+                 (const Dqlite__SessionSetting *message,
+                  void *closure_data);
 typedef void (*Dqlite__ResumeSessionRequest_Closure)
                  (const Dqlite__ResumeSessionRequest *message,
                   void *closure_data);
@@ -3938,6 +4049,8 @@ extern const ProtobufCMessageDescriptor dqlite__weight_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__failure_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__statement_end__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__session_state__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__session_contents__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__session_setting__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__resume_session_request__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__server_response__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__legacy_server_response__descriptor;

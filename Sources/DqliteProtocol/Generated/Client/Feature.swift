@@ -46,6 +46,9 @@ public struct Feature: RawRepresentable, Hashable, Sendable {
 
     /// The node knows READ_CONSISTENCY_ANY_NODE. As the leader, its reads see everything that a follower has shown.
     @inlinable public static var followerReads: Self { Self(rawValue: 11) }
+
+    /// The node reports the field `contents` of SessionState, and ResumeSessionRequest restores its settings.
+    @inlinable public static var sessionContents: Self { Self(rawValue: 12) }
 }
 
 extension Feature: CustomStringConvertible {
@@ -63,6 +66,7 @@ extension Feature: CustomStringConvertible {
         case 9: "sessionState"
         case 10: "transparentBatches"
         case 11: "followerReads"
+        case 12: "sessionContents"
         default: "Feature(\(self.rawValue))"
         }
     }

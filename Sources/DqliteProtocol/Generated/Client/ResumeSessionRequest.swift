@@ -2,10 +2,11 @@
 
 public import DqliteWire
 
-/// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the values of
-/// a lost session. The node refuses this in session 0.
+/// Makes a session continue from the state of a lost one: the SQL functions `last_insert_rowid`, `changes`, and
+/// `total_changes`, and with FEATURE_SESSION_CONTENTS its settings. The node refuses this in session 0.
 public struct ResumeSessionRequest: Hashable, Sendable {
-    /// The last state of the lost session. The node ignores its `version`.
+    /// The last state of the lost session. If it has `contents`, the session gets those settings, and the defaults of
+    /// all others. The node ignores both versions and both flags.
     public var state: SessionState
 
     @inlinable

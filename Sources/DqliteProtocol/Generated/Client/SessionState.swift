@@ -12,13 +12,23 @@ public struct SessionState: Hashable, Sendable {
     public var changes: Int64
     /// The result of the SQL function `total_changes`.
     public var totalChanges: Int64
+    /// What the session holds now, if the request has changed that or `version`. If `version` rises without this field,
+    /// the contents are unknown. A new session has none.
+    public var contents: SessionContents?
 
     @inlinable
-    public init(version: UInt64 = 0, lastInsertRowID: Int64 = 0, changes: Int64 = 0, totalChanges: Int64 = 0) {
+    public init(
+        version: UInt64 = 0,
+        lastInsertRowID: Int64 = 0,
+        changes: Int64 = 0,
+        totalChanges: Int64 = 0,
+        contents: SessionContents? = nil
+    ) {
         self.version = version
         self.lastInsertRowID = lastInsertRowID
         self.changes = changes
         self.totalChanges = totalChanges
+        self.contents = contents
     }
 }
 
@@ -36,6 +46,7 @@ extension SessionState: ProtobufMessage {
         if self.lastInsertRowID != 0 { size &+= 1 &+ varintSize(UInt64(bitPattern: self.lastInsertRowID)) }
         if self.changes != 0 { size &+= 1 &+ varintSize(UInt64(bitPattern: self.changes)) }
         if self.totalChanges != 0 { size &+= 1 &+ varintSize(UInt64(bitPattern: self.totalChanges)) }
+        if let value = self.contents { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         return size
     }
 
@@ -49,6 +60,7 @@ extension SessionState: ProtobufMessage {
         if self.totalChanges != 0 {
             writer.varint(UInt64(bitPattern: self.totalChanges), key: ProtobufKey.totalChanges)
         }
+        if let value = self.contents { writer.message(value, key: ProtobufKey.contents) }
     }
 
     @inlinable
@@ -60,6 +72,7 @@ extension SessionState: ProtobufMessage {
             case ProtobufKey.lastInsertRowID: self.lastInsertRowID = Int64(bitPattern: try reader.varint())
             case ProtobufKey.changes: self.changes = Int64(bitPattern: try reader.varint())
             case ProtobufKey.totalChanges: self.totalChanges = Int64(bitPattern: try reader.varint())
+            case ProtobufKey.contents: self.contents = try reader.nestedMessage(after: self.contents) as SessionContents
             default: try reader.skip(key)
             }
         }
@@ -73,5 +86,6 @@ extension SessionState {
         @inlinable public static var lastInsertRowID: UInt32 { 16 }
         @inlinable public static var changes: UInt32 { 24 }
         @inlinable public static var totalChanges: UInt32 { 32 }
+        @inlinable public static var contents: UInt32 { 42 }
     }
 }

@@ -114,8 +114,8 @@ public struct Request: Hashable, Sendable {
         /// ExecSQLRequest. If a statement has another response than on the replica, the node rolls back instead, and
         /// responds with Failure 516.
         indirect case replay(ReplayRequest)
-        /// Makes the SQL functions `last_insert_rowid`, `changes`, and `total_changes` of a session continue from the
-        /// values of a lost session. The node refuses this in session 0.
+        /// Makes a session continue from the state of a lost one: the SQL functions `last_insert_rowid`, `changes`, and
+        /// `total_changes`, and with FEATURE_SESSION_CONTENTS its settings. The node refuses this in session 0.
         indirect case resumeSession(ResumeSessionRequest)
         /// Asks a voter that waits for absent voters to continue with those that respond. Writes that only the absent
         /// ones have are lost. The request fails if no majority responds, and has no effect on a node that waits for
