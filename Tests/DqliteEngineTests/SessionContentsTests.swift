@@ -104,7 +104,9 @@ struct SessionContentsTests {
         try check("COMMIT", 0)
     }
 
-    @Test(arguments: ["PRAGMA temp.user_version = 1", "PRAGMA temp.cache_size = 9", "SELECT * FROM pragma_data_version"])
+    @Test(arguments: [
+        "PRAGMA temp.user_version = 1", "PRAGMA temp.cache_size = 9", "SELECT * FROM pragma_data_version",
+    ])
     func otherStateCountsForGood(sql: String) throws {
         let engine = try TestEngine()
         let session = try engine.session("test", .protobuf)

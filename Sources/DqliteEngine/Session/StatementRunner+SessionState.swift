@@ -82,7 +82,8 @@ extension StatementRunner {
         }
         let temporary = self.known.temporary
         let contents = settings.map {
-            SessionContents(settings: $0, temporaryVersion: temporary.version, isChangingTemporary: !temporary.isSettled)
+            SessionContents(
+                settings: $0, temporaryVersion: temporary.version, isChangingTemporary: !temporary.isSettled)
         }
         if version != self.known.version || contents != self.known.contents { self.known.isNew = true }
         self.known.version = version
@@ -140,7 +141,8 @@ extension StatementRunner {
     private func values(of settings: [SessionSetting]) throws(EngineError) -> [String: Int64] {
         guard !self.isInTransaction else {
             throw EngineError(
-                code: FailureCode.misuse, message: "ResumeSession cannot restore settings in a transaction; end it first")
+                code: FailureCode.misuse,
+                message: "ResumeSession cannot restore settings in a transaction; end it first")
         }
         var ranges = ["busy_timeout": 0...Int64(Int32.max)]
         for setting in self.changeableSettings { ranges[setting.name] = setting.range }
