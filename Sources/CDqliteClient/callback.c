@@ -106,7 +106,6 @@ static int roll_back_and_confirm(dqlite_client *client) {
     // If SQLite has already rolled back, its error waits in the same way.
     if (status != DQLITE_CLIENT_OK && client->error.sqlite_code != NO_TRANSACTION) return status;
     client->error = error;
-    client->renewal.holds_more = dqlc_holds_more(client);
     dqlc_end_transaction(client);
     return DQLITE_CLIENT_OK;
 }

@@ -85,7 +85,6 @@ void dqlc_release(dqlite_client *client) {
     if (--client->references > 0) return;
     if (client->transport.release) client->transport.release(client->transport.context);
     free(client->renewal.setup);
-    dqlc_forget_pragmas(client);
     free(client->database);
     free(client);
 }

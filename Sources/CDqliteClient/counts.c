@@ -40,15 +40,3 @@ void dqlc_save_counts(dqlite_client *client) {
 void dqlc_restore_counts(dqlite_client *client) {
     dqlc_set_counts(client, &client->earlier_counts);
 }
-
-int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state) {
-    Dqlite__ResumeSessionRequest body = DQLITE__RESUME_SESSION_REQUEST__INIT;
-    body.state = state;
-    Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.session_id = client->session;
-    request.body_case = DQLITE__REQUEST__BODY_RESUME_SESSION;
-    request.resume_session = &body;
-    int status = dqlc_run_first(client, &request, DQLITE__RESPONSE__BODY_EMPTY);
-    if (status == DQLITE_CLIENT_OK) client->renewal.needs_counts = false;
-    return status;
-}

@@ -26,7 +26,7 @@ static int finish(dqlite_client *client) {
     if (dqlc_is_about_leader(error)) dqlc_disconnect(client);
     // After the first part, the client does not ask for a receipt, so no report can follow.
     if (call->has_part && !call->has_end && error->outcome != DQLITE_CLIENT_NOT_COMMITTED) {
-        dqlc_note_session(client, NULL, false);
+        dqlc_note_session(client, NULL);
     }
     dqlc_note_cause(client);
     return error->code;
@@ -135,19 +135,19 @@ static void ping(dqlite_client *client) {
     dqlc_notify(client, &request);
 }
 
-static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end, bool has_succeeded) {
+static void note_end(dqlite_client *client, const Dqlite__StatementEnd *end) {
     if (!end) return;
     client->call.has_end = true;
     client->call.is_in_transaction = end->in_transaction;
     client->call.has_committed = end->has_committed;
     client->transaction.misses_end = false;
-    dqlc_note_session(client, end->optional_session_case ? end->session : NULL, has_succeeded);
+    dqlc_note_session(client, end->optional_session_case ? end->session : NULL);
     if (end->in_transaction) client->transaction.session = client->session;
     if (end->changes_rows) dqlc_note_changes(client, (int64_t)end->rows_affected, end->last_insert_rowid);
 }
 
 static int handle_failure(dqlite_client *client, const Dqlite__FailureResponse *failure) {
-    note_end(client, failure->optional_end_case ? failure->end : NULL, false);
+    note_end(client, failure->optional_end_case ? failure->end : NULL);
     dqlc_fail_remotely(&client->error, failure);
     if (strlen(failure->leader_address) < sizeof client->hint) strcpy(client->hint, failure->leader_address);
     if (client->error.code == DQLITE_CLIENT_TRANSACTION_ENDED && client->call.has_end && client->call.has_committed &&
@@ -193,15 +193,15 @@ static int handle(dqlite_client *client, const Dqlite__Response *response) {
     if (response->body_case == DQLITE__RESPONSE__BODY_FAILURE) return handle_failure(client, response->failure);
     if (response->body_case != call->expected) return dqlc_reject(client, "a response does not match its request");
     if (response->body_case == DQLITE__RESPONSE__BODY_RESULT && response->result->optional_end_case) {
-        note_end(client, response->result->end, true);
+        note_end(client, response->result->end);
     }
     // A PRAGMA can take effect while it is prepared.
     if (response->body_case == DQLITE__RESPONSE__BODY_STATEMENT && response->statement->optional_end_case) {
-        note_end(client, response->statement->end, true);
+        note_end(client, response->statement->end);
     }
     if (response->body_case != DQLITE__RESPONSE__BODY_ROWS) return DQLITE_CLIENT_OK;
 
-    if (response->rows->optional_end_case) note_end(client, response->rows->end, true);
+    if (response->rows->optional_end_case) note_end(client, response->rows->end);
     if (response->rows->n_values > 0) call->is_committed = !client->transaction.session;
     bool continues = response->more || response->rows->more;
     call->window -= (int64_t)client->link->response_size;

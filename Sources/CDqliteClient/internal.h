@@ -215,23 +215,6 @@ void dqlc_rows_free(Dqlite__RowsResponse *rows);
 
 // MARK: sql.c
 
-// What SQL can leave in its session. The node reports only that a session has changed, and not what.
-struct dqlc_settings {
-    // Whether it has a PRAGMA, but neither of the next two.
-    bool are_dispensable;
-    // Whether it has a PRAGMA with a value that is not known to be harmless, and whether it may create a TEMP object.
-    bool has_needed, has_temporary;
-    // Whether it has a PRAGMA that should last as long as the session does, but that a new session may lack.
-    bool has_hint;
-    // Whether the node should be asked for TEMP objects afterward.
-    bool may_drop, may_hide_temporary;
-    // Whether the SQL is one PRAGMA that leaves nothing for a new session, and whether that is PRAGMA data_version.
-    bool is_transient, is_data_version;
-    // If the SQL is one other PRAGMA with a value, its text without comments around it. This points into the SQL.
-    const char *assignment;
-    size_t assignment_size;
-};
-
 struct dqlc_sql_traits {
     // Whether the text is a single SELECT or VALUES, with or without common tables.
     bool only_reads;
@@ -251,9 +234,8 @@ struct dqlc_sql_traits {
     bool only_begins, may_begin_with_lock;
     // Whether the statements can use state that they create: there are several, and not all are PRAGMAs.
     bool is_script;
-    // Whether it sets PRAGMA foreign_keys to anything but ON.
-    bool turns_keys_off;
-    struct dqlc_settings settings;
+    // Whether it has a PRAGMA, whether that leaves foreign_keys other than ON, and whether it is PRAGMA data_version.
+    bool has_pragma, turns_keys_off, is_data_version;
     bool has_parameters;
 };
 
@@ -261,10 +243,10 @@ struct dqlc_sql_traits {
 const char *dqlc_sql_first_token(const char *sql, size_t *size);
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
-// Returns the position after the first part of a script. Each PRAGMA outside of the script's transactions is a part.
-const char *dqlc_sql_skip_part(const char *sql);
-// Returns whether `sql` would leave a setting, other than a hint, with another value than `pragmas` have given it.
-bool dqlc_sql_overrides(const char *sql, const char *pragmas);
+// Returns whether the SQL may create a TEMP object, or has a PRAGMA with a value other than foreign_keys.
+bool dqlc_sql_may_leave_state(const char *sql);
+// Returns whether the last PRAGMA with this name and a value may give its setting another value than `value`.
+bool dqlc_sql_changes(const char *sql, const char *name, int64_t value);
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql);
 // Stores a copy of each parameter's name in `names`, whose `count` elements must be NULL. Returns the highest index of
 // a parameter, or -1 without memory.
@@ -278,9 +260,10 @@ struct dqlc_call {
     bool is_idempotent;
     // Whether the request may commit the open transaction, and whether it is the last one of the transaction.
     bool may_commit, ends_transaction;
-    // Traits of the SQL.
+    // A trait of the SQL.
     bool locks_without_rows;
-    struct dqlc_settings settings;
+    // Whether the node has reported that the current attempt has changed the session.
+    bool has_changed_session;
     // Whether a part of the result has arrived.
     bool has_part;
     // Whether rows of a write have arrived. Outside a transaction, a node sends them only after the commit.
@@ -312,8 +295,6 @@ struct dqlc_transaction {
     bool misses_end;
     // Whether it has run nothing but its BEGIN.
     bool is_unused;
-    // Whether dqlc_begin() has found nothing in the session that a new one would lack.
-    bool has_begun_empty;
     // Its first error that has ended it, or that asks for its repetition. The code is 0 if there is none.
     struct dqlc_error cause;
 };
@@ -337,22 +318,37 @@ struct dqlc_counts {
     Dqlite__SessionState session;
 };
 
+// A session that reports more settings, or a longer name, cannot renew itself.
+enum { DQLC_MAXIMUM_SETTINGS = 32 };
+
+// See SessionSetting and SessionContents in docs/protocol.md.
+struct dqlc_setting {
+    char name[31];
+    bool is_hint;
+    int64_t value;
+};
+
+struct dqlc_contents {
+    size_t count;
+    struct dqlc_setting settings[DQLC_MAXIMUM_SETTINGS];
+    uint64_t temporary_version;
+    bool is_changing_temporary;
+    // Whether the session may hold more, because the client has missed a report.
+    bool is_unknown;
+};
+
 // The state with which a session renews itself.
 struct dqlc_renewal {
     // The SQL that begins each session, or NULL if the program has given none.
     char *setup;
-    // The later PRAGMAs that have changed a session with a setup, each with a semicolon, or NULL.
-    char *pragmas;
     // The last result of PRAGMA data_version, and the number that this session adds to the node's results.
     int64_t data_version, data_version_base;
-    // The last report of the node.
+    // The last report of the node, without its contents.
     Dqlite__SessionState state;
-    // Whether the session may hold something that its setup does not restore.
-    bool holds_more;
-    // Whether it has a setting that lasts, but does not prevent a renewal.
-    bool holds_hint;
-    // Whether it holds more than TEMP objects, and whether only the node knows if it has one of those.
-    bool holds_setting, needs_check;
+    // What the session holds: now, after its setup, and before the attempt that has last changed it.
+    struct dqlc_contents contents, of_setup, before_attempt;
+    // Whether a failover has kept the program from changing a setting again that it had changed after the setup.
+    bool misses_cleanup;
     // Whether the session still has the counts of a lost attempt, instead of those of `state`.
     bool needs_counts;
     // Whether an earlier call may have turned foreign keys off, although the program has not asked for a session.
@@ -550,12 +546,6 @@ bool dqlc_uses_session(const dqlite_client *client);
 bool dqlc_acts_like_sqlite(const dqlite_client *client);
 // Returns why the client cannot read outside of its session, or NULL if it can.
 const char *dqlc_tie_to_session(const dqlite_client *client);
-// Returns whether the session would still hold something that a new one lacks, if its transaction rolled back.
-bool dqlc_holds_more(const dqlite_client *client);
-// Returns whether a query may have another result in the session than outside of it. A wrong answer costs only time.
-bool dqlc_may_change_results(const dqlite_client *client);
-// Asks the node whether the session has a TEMP object, if a call has left that open.
-void dqlc_check_temporary(dqlite_client *client);
 // Replaces the client's session with a new one.
 int dqlc_replace_session(dqlite_client *client);
 // Both return whether the session has ended. A lost session also cannot renew itself.
@@ -563,8 +553,6 @@ bool dqlc_has_left_session(const dqlite_client *client);
 bool dqlc_has_lost_session(const dqlite_client *client);
 // Makes the connection carry the client's session. Runs the setup of a new one.
 int dqlc_open_session(dqlite_client *client);
-// Records the node's report on the session. `state` is NULL if a request may have had effects that it has not reported.
-void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state, bool has_succeeded);
 // Changes a result of PRAGMA data_version so that it differs from all results in earlier sessions.
 void dqlc_continue_data_version(dqlite_client *client, Dqlite__Value *value);
 // Sets the error for a lost session. `cause` is the error with which the call has noticed that, or NULL.
@@ -572,15 +560,24 @@ int dqlc_fail_session(dqlite_client *client, const struct dqlc_error *cause);
 // Makes the request of a call part of the client's session. Call this before dqlc_lock().
 int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct dqlc_sql_traits traits);
 // Returns the result of such a call, whose request has ended with `status`.
-int dqlc_leave_session(dqlite_client *client, int status);
+int dqlc_leave_session(dqlite_client *client, const Dqlite__Request *request, int status);
 
-// MARK: pragmas.c
+// MARK: contents.c
 
-// Adds a PRAGMA to those that follow the setup in a new session. Returns false if it does not fit.
-bool dqlc_keep_pragma(dqlite_client *client, const char *text, size_t size);
-// Prevents a renewal if a failover has kept `sql` from changing one of these settings. Returns `status`, its result.
-int dqlc_note_missed_pragmas(dqlite_client *client, const char *sql, int status);
-void dqlc_forget_pragmas(dqlite_client *client);
+// Records the node's report on the session. `state` is NULL if a request may have had effects that it has not reported.
+void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state);
+// Notes a request that may have committed, but whose session has ended without a report.
+void dqlc_note_lost_report(dqlite_client *client, const Dqlite__Request *request);
+// Notes a request that has failed because its session or its transaction has ended.
+void dqlc_note_missed_request(dqlite_client *client, const Dqlite__Request *request);
+// Returns whether the session may hold something that a new one cannot get, apart from its transaction.
+bool dqlc_holds_more(const dqlite_client *client);
+// Returns whether a query may have another result in the session than outside of it.
+bool dqlc_may_change_results(const dqlite_client *client);
+// Returns whether the last attempt has changed settings, but has committed nothing, not even to TEMP objects.
+bool dqlc_has_got_only_settings(const dqlite_client *client);
+// Gives the counts of `state` to the client's session on the node, and the settings of `contents` unless it is NULL.
+int dqlc_resume(dqlite_client *client, Dqlite__SessionState state, const struct dqlc_contents *contents);
 
 // MARK: counts.c
 
@@ -593,8 +590,6 @@ void dqlc_set_counts(dqlite_client *client, const struct dqlc_counts *earlier);
 void dqlc_save_counts(dqlite_client *client);
 // Returns to those counts, after an attempt that has committed nothing.
 void dqlc_restore_counts(dqlite_client *client);
-// Gives the counts of `state` to the client's session on the node.
-int dqlc_send_counts(dqlite_client *client, Dqlite__SessionState *state);
 
 // MARK: batch.c
 

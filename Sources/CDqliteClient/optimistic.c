@@ -164,9 +164,12 @@ static bool try_without_lock(dqlite_client *client, struct dqlc_optimistic *run,
 static int transact(dqlite_client *client, struct dqlc_optimistic run) {
     // In a transaction, and for a client that cannot write, dqlc_transact() decides what happens.
     bool takes_lock = client->transaction.session || client->local_lag >= 0;
-    // A snapshot lacks the session's state, so its results could differ from those of the check in every attempt.
+    // A snapshot lacks the session's state, so its results could differ from those of the check in every attempt. Only
+    // the node can tell what a setup leaves in the session.
+    bool needs_setup = !takes_lock && !run.is_repeatable && client->renewal.setup && !client->has_used_session;
+    int status = needs_setup ? dqlite_client_connect(client) : DQLITE_CLIENT_OK;
+    if (status != DQLITE_CLIENT_OK) return status;
     if (!run.is_repeatable && dqlc_may_change_results(client)) takes_lock = true;
-    int status;
     if (takes_lock || !try_without_lock(client, &run, &status)) {
         status = dqlc_transact(client, true, run.is_repeatable, run_with_lock, &run);
     }

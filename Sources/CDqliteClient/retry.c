@@ -70,7 +70,6 @@ static int exchange(dqlite_client *client, Dqlite__Request *request, Dqlite__Res
 int dqlc_run_first(dqlite_client *client, Dqlite__Request *request, Dqlite__Response__BodyCase expected) {
     struct dqlc_call call = client->call;
     client->call.is_idempotent = true;
-    client->call.settings = (struct dqlc_settings){0};
     client->call.expected = expected;
     Dqlite__Response *response;
     int status = exchange(client, request, &response);
@@ -100,6 +99,7 @@ static int
 attempt(dqlite_client *client, Dqlite__Request *request, struct origin *origin, Dqlite__Response **response) {
     bool may_commit = client->transaction.session ? client->call.may_commit : !client->call.is_idempotent;
     request->exactly_once_session = request->exactly_once_sequence = 0;
+    client->call.has_changed_session = false;
     // If the leader failed while the client was idle, a write that is not sent has a known outcome.
     if (may_commit) dqlc_check_connection(client);
     dqlc_refresh_members(client);
@@ -172,7 +172,12 @@ static int repeat(dqlite_client *client, Dqlite__Request *request, Dqlite__Respo
         int status = attempt(client, request, &origin, response);
         bool is_resolved = status != DQLITE_CLIENT_OK && request->exactly_once_session && is_resolvable(client);
         if (is_resolved) status = resolve(client, request, origin, response);
-        if (status == DQLITE_CLIENT_OK || dqlc_has_lost_session(client)) return status;
+        if (status == DQLITE_CLIENT_OK) return status;
+        // A repetition must not begin with a setting from the middle of this attempt.
+        bool is_undone = client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED &&
+                         (!client->link || client->link->session != client->session);
+        if (is_undone && client->call.has_changed_session) client->renewal.contents = client->renewal.before_attempt;
+        if (dqlc_has_lost_session(client)) return status;
         bool is_lost =
             is_resolved && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED && !client->transaction.session;
         // If this function gives up, the program may repeat the call.
@@ -237,7 +242,6 @@ static int run_once(
     struct dqlc_transaction *transaction = &client->transaction;
     client->call.is_idempotent = traits.only_reads;
     client->call.ends_transaction = traits.ends_transaction;
-    client->call.settings = traits.settings;
     client->call.locks_without_rows = traits.locks_without_rows;
     client->call.expected = expected;
     request->wants_commit_index = expected == DQLITE__RESPONSE__BODY_RESULT || expected == DQLITE__RESPONSE__BODY_ROWS;
@@ -259,8 +263,7 @@ static int run_once(
         status = begin_again(client, request, response);
     }
     // A PRAGMA can take effect while it is prepared, and end with the transaction.
-    bool has_pragma = traits.settings.are_dispensable || traits.settings.has_needed;
-    if (expected != DQLITE__RESPONSE__BODY_STATEMENT || has_pragma || status != DQLITE_CLIENT_OK) {
+    if (expected != DQLITE__RESPONSE__BODY_STATEMENT || traits.has_pragma || status != DQLITE_CLIENT_OK) {
         transaction->is_unused = !had_transaction && transaction->session && traits.only_begins;
     }
     bool has_failed = status != DQLITE_CLIENT_OK && client->error.sqlite_code != 0 && !transaction->is_rolled_back;
@@ -276,7 +279,7 @@ static int run_once(
         if (!client->call.has_committed) dqlc_undo_readers(client);
         dqlc_end_transaction(client);
     }
-    if (uses_session) status = dqlc_leave_session(client, status);
+    if (uses_session) status = dqlc_leave_session(client, request, status);
     dqlc_unlock(client);
     if (status != DQLITE_CLIENT_OK) dqlc_note_cause(client);
     return status;
@@ -301,6 +304,13 @@ int dqlc_run(
     bool had_transaction = client->transaction.session;
     for (int64_t backoff = 0;;) {
         int status = run_once(client, request, traits, expected, response);
+        bool has_left = status != DQLITE_CLIENT_OK && dqlc_has_left_session(client);
+        if (has_left || status == DQLITE_CLIENT_TRANSACTION_ENDED) dqlc_note_missed_request(client, request);
+        // The node counts a setting as an effect. But the programs of a binding put PRAGMAs before their scripts, and
+        // must still learn that nothing was stored.
+        bool has_no_effect = status != DQLITE_CLIENT_OK && client->renewal.setup && !had_transaction && !has_left &&
+                             dqlc_has_got_only_settings(client);
+        if (has_no_effect && !client->transaction.session) error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
         if (had_transaction || !client->transaction.session || keeps_new_transaction(client, traits, status))
             return status;
         struct dqlc_call call = client->call;
@@ -315,7 +325,8 @@ int dqlc_run(
         }
         dqlc_roll_back(client, 0);
         // The rollback has undone what was open. But a repetition could still find TEMP rows of this attempt.
-        if (call.has_end && !call.has_committed && !dqlc_may_pass(error)) error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
+        if (has_no_effect || (call.has_end && !call.has_committed && !dqlc_may_pass(error)))
+            error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
         if (dqlc_acts_like_sqlite(client) || call.cancellation || !dqlite_client_error_is_temporary(client))
             return status;
         client->call = (struct dqlc_call){.deadline = call.deadline};

@@ -68,8 +68,7 @@ int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, siz
 static int check_part(dqlite_client_stmt *stmt, Dqlite__RowsResponse *rows) {
     if (!rows->more) dqlc_record_digest(stmt->client, rows);
     stmt->client->receiver = rows->more ? stmt : NULL;
-    if (stmt->traits.settings.is_data_version && rows->n_values == 1)
-        dqlc_continue_data_version(stmt->client, rows->values[0]);
+    if (stmt->traits.is_data_version && rows->n_values == 1) dqlc_continue_data_version(stmt->client, rows->values[0]);
     return dqlc_check_rows(stmt->client, rows, stmt->column_count);
 }
 
@@ -87,7 +86,7 @@ static int start(dqlite_client_stmt *stmt) {
     int status = dqlc_record_query(client, &request);
     if (status != DQLITE_CLIENT_OK) return status;
     status = dqlc_run(client, &request, stmt->traits, DQLITE__RESPONSE__BODY_ROWS, &stmt->part);
-    if (status != DQLITE_CLIENT_OK) return dqlc_note_missed_pragmas(client, stmt->sql, status);
+    if (status != DQLITE_CLIENT_OK) return status;
     // Only the last part has the counts. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.

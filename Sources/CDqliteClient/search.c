@@ -182,7 +182,7 @@ static int advance(struct search *search, struct probe *probe, bool is_ready) {
         const Dqlite__Response *opened = probe->responses[ASK_OPEN];
         if (opened->body_case == DQLITE__RESPONSE__BODY_DATABASE) {
             // A node with this feature has all others that the client cannot do without.
-            if (!has_feature(opened->database, DQLITE__FEATURE__FEATURE_SESSION_STATE)) {
+            if (!has_feature(opened->database, DQLITE__FEATURE__FEATURE_SESSION_CONTENTS)) {
                 return dqlc_fail(
                     &client->error, DQLITE_CLIENT_ERROR, "the node at %s is too old for this client; upgrade the node",
                     probe->address);

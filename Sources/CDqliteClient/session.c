@@ -1,8 +1,7 @@
 // The one session that a client keeps (rule 74).
 //
-// The node says after each statement whether a transaction is open. It also reports a version, which rises with
-// everything that a new session would lack. The client replaces a session that the program has used only if the version
-// has not risen since its setup, or if the client can account for each rise.
+// The node says after each statement whether a transaction is open, and reports what the session holds (contents.c).
+// The client replaces a session that the program has used only if the new one gets all of that.
 //
 // Unless the program has asked for the session, foreign keys are on again after each call. A dump turns them off and
 // never on, and the program's later writes must not go unchecked because of that.
@@ -26,23 +25,14 @@ bool dqlc_acts_like_sqlite(const dqlite_client *client) {
 
 const char *dqlc_tie_to_session(const dqlite_client *client) {
     if (is_requested(client)) return "DQLITE_CLIENT_SESSION is set; use another client";
-    if (!client->renewal.holds_more) return NULL;
-    return "it has got settings or TEMP objects; call dqlite_client_reset_session(), or use another client";
-}
-
-static bool may_change_results(const char *sql) {
-    struct dqlc_settings settings = dqlc_sql_scan(sql ? sql : "").settings;
-    return settings.has_needed || settings.has_temporary;
-}
-
-bool dqlc_may_change_results(const dqlite_client *client) {
-    const struct dqlc_renewal *renewal = &client->renewal;
-    return renewal->holds_more || may_change_results(renewal->setup) || may_change_results(renewal->pragmas);
+    if (!dqlc_may_change_results(client)) return NULL;
+    return "it has settings or TEMP objects; undo them, call dqlite_client_reset_session(), or use another client";
 }
 
 static void take_new_session(dqlite_client *client) {
     dqlc_close_session(client, client->session);
     client->session = ++client->last_session_id;
+    client->renewal.state.version = 0;
     client->renewal.needs_keys = false;
 }
 
@@ -57,8 +47,8 @@ int dqlc_replace_session(dqlite_client *client) {
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
     take_new_session(client);
-    dqlc_forget_pragmas(client);
-    client->has_used_session = client->renewal.holds_more = false;
+    client->renewal.contents = client->renewal.of_setup = (struct dqlc_contents){0};
+    client->has_used_session = client->renewal.misses_cleanup = false;
     return status;
 }
 
@@ -85,86 +75,14 @@ bool dqlc_has_left_session(const dqlite_client *client) {
            (!client->link || client->link->session != client->session);
 }
 
-static bool holds_only_temporary(const dqlite_client *client) {
-    return !is_requested(client) && client->renewal.holds_more && !client->renewal.holds_setting;
-}
-
-bool dqlc_holds_more(const dqlite_client *client) {
-    bool is_undone = client->transaction.has_begun_empty && !client->transaction.is_in_doubt;
-    return client->renewal.holds_more && !(is_undone && holds_only_temporary(client));
-}
-
 bool dqlc_has_lost_session(const dqlite_client *client) {
     return dqlc_has_left_session(client) && (!renews_itself(client) || dqlc_holds_more(client));
-}
-
-void dqlc_check_temporary(dqlite_client *client) {
-    struct dqlc_renewal *renewal = &client->renewal;
-    if (!renewal->needs_check || client->transaction.session || renewal->holds_setting) return;
-    renewal->needs_check = false;
-    bool holds_more = renewal->holds_more, needs_keys = renewal->needs_keys;
-    // The query must run in this session, and needs no foreign keys.
-    renewal->holds_more = true;
-    renewal->needs_keys = false;
-    Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
-    query.sql = "SELECT 1 FROM temp.sqlite_master LIMIT 1";
-    Dqlite__Request request = DQLITE__REQUEST__INIT;
-    request.body_case = DQLITE__REQUEST__BODY_QUERY_SQL;
-    request.query_sql = &query;
-    // The program's call has its result, whatever happens to this query.
-    struct dqlc_error error = client->error;
-    client->call = (struct dqlc_call){
-        .deadline = dqlc_now() + client->options[DQLITE_CLIENT_CALL_TIMEOUT_MS], .ignores_interrupts = true};
-    struct dqlc_sql_traits traits = {.only_reads = true};
-    Dqlite__Response *response;
-    if (dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_ROWS, &response) == DQLITE_CLIENT_OK) {
-        holds_more = response->rows->n_values > 0 || response->rows->more;
-        dqlc_response_free(response);
-    }
-    renewal->holds_more = holds_more;
-    renewal->needs_keys = needs_keys;
-    client->error = error;
-}
-
-// Returns whether a new session with the setup gets all that the call has added to this one.
-static bool carries_over(dqlite_client *client) {
-    const struct dqlc_settings *settings = &client->call.settings;
-    if (!client->renewal.setup) return false;
-    if (settings->is_transient) return true;
-    return settings->assignment && dqlc_keep_pragma(client, settings->assignment, settings->assignment_size);
-}
-
-static void note_rise(dqlite_client *client, bool has_succeeded) {
-    struct dqlc_renewal *renewal = &client->renewal;
-    const struct dqlc_settings *settings = &client->call.settings;
-    if (is_requested(client)) {
-        if (!has_succeeded || !carries_over(client)) renewal->holds_more = true;
-        return;
-    }
-    renewal->needs_keys = true;
-    renewal->holds_more |= !settings->are_dispensable;
-    renewal->holds_hint |= settings->has_hint;
-    renewal->holds_setting |= settings->has_needed;
-    renewal->needs_check |= settings->may_drop || (settings->may_hide_temporary && !renewal->holds_more);
 }
 
 // Each connection on a node has its own counter, so a program could otherwise miss the commits around a failover.
 void dqlc_continue_data_version(dqlite_client *client, Dqlite__Value *value) {
     if (value->kind_case != DQLITE__VALUE__KIND_INTEGER) return;
     value->integer = client->renewal.data_version = client->renewal.data_version_base + (uint32_t)value->integer;
-}
-
-void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state, bool has_succeeded) {
-    struct dqlc_renewal *renewal = &client->renewal;
-    if (!state) {
-        if (is_requested(client)) renewal->holds_more = true;
-        return;
-    }
-    if (state->version != renewal->state.version) note_rise(client, has_succeeded);
-    renewal->state.version = state->version;
-    renewal->state.last_insert_rowid = state->last_insert_rowid;
-    renewal->state.changes = state->changes;
-    renewal->state.total_changes = state->total_changes;
 }
 
 static int run_first(dqlite_client *client, const char *sql) {
@@ -181,8 +99,6 @@ static int run_first(dqlite_client *client, const char *sql) {
 static int run_setup(dqlite_client *client) {
     const char *setup = client->renewal.setup;
     int status = setup && *setup ? run_first(client, setup) : DQLITE_CLIENT_OK;
-    const char *pragmas = client->renewal.pragmas;
-    if (status == DQLITE_CLIENT_OK && pragmas && *pragmas) status = run_first(client, pragmas);
     if (status != DQLITE_CLIENT_OK) {
         dqlc_add_advice(&client->error, "; this happened in the setup of the session");
     } else if (client->transaction.session) {
@@ -196,14 +112,18 @@ static int set_up(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal, earlier = *renewal;
     bool is_renewal = client->has_used_session;
     renewal->state = (Dqlite__SessionState)DQLITE__SESSION_STATE__INIT;
+    renewal->contents = (struct dqlc_contents){0};
     int status = run_setup(client);
-    if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_send_counts(client, &earlier.state);
+    if (status == DQLITE_CLIENT_OK && is_renewal) status = dqlc_resume(client, earlier.state, &earlier.contents);
     if (status == DQLITE_CLIENT_OK) {
-        renewal->holds_more = renewal->holds_hint = renewal->holds_setting = false;
-        renewal->needs_check = renewal->needs_keys = false;
+        renewal->of_setup = renewal->contents;
+        renewal->needs_keys = false;
         if (renewal->data_version) renewal->data_version_base = renewal->data_version + 1;
+        if (!is_renewal) return status;
         earlier.state.version = renewal->state.version;
-        if (is_renewal) renewal->state = earlier.state;
+        renewal->state = earlier.state;
+        renewal->contents.count = earlier.contents.count;
+        memcpy(renewal->contents.settings, earlier.contents.settings, sizeof earlier.contents.settings);
         return status;
     }
     // The next attempt must not find a part of the setup.
@@ -217,14 +137,11 @@ int dqlc_open_session(dqlite_client *client) {
     struct dqlc_renewal *renewal = &client->renewal;
     if (client->link->session == client->session) {
         if (renewal->needs_keys && !client->transaction.session) {
-            // This raises the version too, but leaves nothing that a new session would lack.
-            bool holds_more = renewal->holds_more;
-            int status = run_first(client, "PRAGMA foreign_keys = ON");
-            renewal->holds_more = holds_more;
+            int status = run_first(client, "PRAGMA foreign_keys = ON; PRAGMA writable_schema = OFF");
             if (status != DQLITE_CLIENT_OK) return status;
             renewal->needs_keys = false;
         }
-        return renewal->needs_counts ? dqlc_send_counts(client, &renewal->state) : DQLITE_CLIENT_OK;
+        return renewal->needs_counts ? dqlc_resume(client, renewal->state, NULL) : DQLITE_CLIENT_OK;
     }
     int status = set_up(client);
     if (status != DQLITE_CLIENT_OK) return status;
@@ -259,7 +176,9 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct d
         }
         // Unlike one that has had a setting, a new session can use the node's shared connections.
         const struct dqlc_renewal *renewal = &client->renewal;
-        if (renewal->needs_keys && !renewal->holds_more && !renewal->holds_hint) take_new_session(client);
+        bool has_shown_data_version = renewal->data_version > renewal->data_version_base;
+        if (renewal->state.version && !renewal->contents.count && !dqlc_holds_more(client) && !has_shown_data_version)
+            take_new_session(client);
     }
     request->wants_end = request->wants_session_state = true;
     // The client has begun such a transaction itself, and no statement may follow its end.
@@ -275,7 +194,7 @@ int dqlc_enter_session(dqlite_client *client, Dqlite__Request *request, struct d
     return request->sends_heartbeats ? dqlc_heartbeats_start(client) : DQLITE_CLIENT_OK;
 }
 
-int dqlc_leave_session(dqlite_client *client, int status) {
+int dqlc_leave_session(dqlite_client *client, const Dqlite__Request *request, int status) {
     bool has_run = status == DQLITE_CLIENT_OK || client->error.outcome != DQLITE_CLIENT_NOT_COMMITTED;
     // Even a call that fails can change a setting, such as busy_timeout.
     if (has_run || client->transaction.session || (client->link && client->link->session == client->session))
@@ -291,13 +210,7 @@ int dqlc_leave_session(dqlite_client *client, int status) {
         dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_LOST)
         client->transaction.is_in_doubt = true;
     if (!dqlc_has_left_session(client)) return status;
-    // Any request but the library's own COMMIT may have changed the session before the connection ended.
-    if (has_run && !client->call.has_end && !client->call.ends_transaction) {
-        dqlc_note_session(client, NULL, false);
-        // The program may continue as if the call had succeeded. Without the node's report, only the SQL can tell.
-        client->renewal.holds_more |= client->call.settings.has_needed || client->call.settings.has_temporary;
-        client->renewal.holds_setting |= client->call.settings.has_needed;
-    }
+    if (has_run && !client->call.has_end) dqlc_note_lost_report(client, request);
     if (status == DQLITE_CLIENT_OK) {
         // The response is a receipt, so the request has committed. The next call reports or replaces the session.
         if (!client->call.has_end) dqlc_end_transaction(client);

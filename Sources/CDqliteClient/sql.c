@@ -120,11 +120,6 @@ static bool is_name(const char *token, const char *word) {
     return *token && is_word(token + (strchr("'\"`[", *token) != NULL), word);
 }
 
-static bool is_one_of(const char *token, const char (*words)[28], size_t count) {
-    while (count > 0 && !is_name(token, words[count - 1])) count--;
-    return count > 0;
-}
-
 // Returns whether a statement may create a TEMP object.
 static bool creates_temporary(const char *token) {
     if (!is_word(token, "create")) return false;
@@ -139,108 +134,36 @@ static bool creates_temporary(const char *token) {
 struct pragma {
     // The value is NULL if the PRAGMA has none.
     const char *name, *value;
-    bool is_of_temp;
 };
 
 static struct pragma read_pragma(const char *keyword) {
     const char *first = next_token(keyword);
     const char *name = *next_token(first) == '.' ? next_token(next_token(first)) : first, *sign = next_token(name);
-    return (struct pragma){
-        name, *sign == '=' || *sign == '(' ? next_token(sign) : NULL, name != first && is_name(first, "temp")};
+    return (struct pragma){name, *sign == '=' || *sign == '(' ? next_token(sign) : NULL};
 }
 
-static bool is_hint(const char *name) {
-    static const char hints[][28] = {"busy_timeout", "cache_size", "automatic_index", "analysis_limit"};
-    return is_one_of(name, hints, sizeof hints / sizeof *hints);
-}
-
-// Every PRAGMA with a value counts as needed unless it is in these lists. They follow from what the PRAGMAs mean in
-// SQLite, and not from what a node allows, so a missing name can only cause DQLITE_CLIENT_SESSION_LOST.
-static void scan_settings(const char *sql, struct dqlc_sql_traits *traits) {
-    static const char on[][28] = {"on", "1", "true", "yes"};
-    static const char harmless[][28] = {
-        // These end with their call or transaction.
-        "foreign_keys", "defer_foreign_keys", "defer_reindex", "writable_schema",
-        // These concern the database, and not the session.
-        "user_version", "application_id", "encoding", "page_size", "auto_vacuum", "incremental_vacuum", "optimize",
-        "table_info", "table_xinfo", "table_list", "index_list", "index_info", "index_xinfo", "foreign_key_list",
-        "foreign_key_check", "integrity_check", "quick_check",
-        // These concern the files, on which no result depends.
-        "journal_mode", "journal_size_limit", "locking_mode", "synchronous", "fullfsync", "checkpoint_fullfsync",
-        "wal_autocheckpoint", "wal_checkpoint", "mmap_size", "temp_store", "cache_spill", "threads"};
-    struct dqlc_settings *settings = &traits->settings;
+bool dqlc_sql_may_leave_state(const char *sql) {
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
+        if (creates_temporary(token)) return true;
         if (!is_word(token, "pragma")) continue;
         struct pragma pragma = read_pragma(token);
-        if (is_name(pragma.name, "data_version")) settings->has_hint = true;
-        if (!pragma.value) continue;
-        if (is_name(pragma.name, "foreign_keys") && !is_one_of(pragma.value, on, sizeof on / sizeof *on)) {
-            traits->turns_keys_off = true;
-        }
-        if (is_hint(pragma.name)) {
-            settings->has_hint = true;
-        } else if (pragma.is_of_temp || !is_one_of(pragma.name, harmless, sizeof harmless / sizeof *harmless)) {
-            settings->has_needed = true;
-        }
-    }
-    settings->are_dispensable = !settings->has_temporary && !settings->has_needed;
-}
-
-// Describes SQL that is one PRAGMA.
-static void scan_pragma(const char *keyword, struct dqlc_settings *settings) {
-    struct pragma pragma = read_pragma(keyword);
-    settings->is_data_version = is_name(pragma.name, "data_version");
-    // SQLite resets defer_foreign_keys at the end of the next transaction, so it must not return with each session.
-    settings->is_transient = settings->is_data_version || is_name(pragma.name, "defer_foreign_keys");
-    // A rollback can undo a value in the TEMP database.
-    if (!pragma.value || pragma.is_of_temp) return;
-    settings->assignment = keyword;
-    for (const char *token = keyword; *token && *token != ';'; token = next_token(token)) {
-        settings->assignment_size = (size_t)(skip_token(token) - keyword);
-    }
-}
-
-// Copies a token in lowercase, and without its quotes. No name or value of a setting is longer than `word`.
-static const char *copy_word(const char *token, char word[static 28]) {
-    size_t size = 0;
-    for (token += *token && strchr("'\"`[", *token); size < 27 && is_in_word((unsigned char)*token); token++) {
-        word[size++] = *token >= 'A' && *token <= 'Z' ? (char)(*token | 0x20) : *token;
-    }
-    word[size] = 0;
-    return word;
-}
-
-// Returns the value of the last PRAGMA that has this name and a value, or NULL.
-static const char *last_value(const char *sql, const char *name) {
-    const char *value = NULL;
-    for (sql = first_token(sql); *sql; sql = first_token(dqlc_sql_skip_statement(sql))) {
-        if (!is_word(sql, "pragma")) continue;
-        struct pragma pragma = read_pragma(sql);
-        if (pragma.value && is_name(pragma.name, name)) value = pragma.value;
-    }
-    return value;
-}
-
-bool dqlc_sql_overrides(const char *sql, const char *pragmas) {
-    for (const char *each = first_token(pragmas); *each; each = first_token(dqlc_sql_skip_statement(each))) {
-        char name[28], word[28];
-        struct pragma pragma = read_pragma(each);
-        if (is_hint(pragma.name) || last_value(each, copy_word(pragma.name, name)) != pragma.value) continue;
-        const char *value = last_value(sql, name);
-        if (value && !is_name(value, copy_word(pragma.value, word))) return true;
+        if (pragma.value && !is_name(pragma.name, "foreign_keys")) return true;
     }
     return false;
 }
 
-const char *dqlc_sql_skip_part(const char *sql) {
-    const char *token = first_token(sql);
-    bool is_pragma = is_word(token, "pragma"), is_in_transaction = false;
-    do {
-        if (is_word(token, "begin") || is_word(token, "savepoint")) is_in_transaction = true;
-        if (is_word(token, "commit") || is_word(token, "end")) is_in_transaction = false;
-        token = first_token(dqlc_sql_skip_statement(token));
-    } while (*token && !is_pragma && (is_in_transaction || !is_word(token, "pragma")));
-    return token;
+bool dqlc_sql_changes(const char *sql, const char *name, int64_t value) {
+    static const char words[][4][6] = {{"off", "0", "false", "no"}, {"on", "1", "true", "yes"}};
+    const char *last = NULL;
+    for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
+        if (!is_word(token, "pragma")) continue;
+        struct pragma pragma = read_pragma(token);
+        if (pragma.value && is_name(pragma.name, name)) last = pragma.value;
+    }
+    for (size_t index = 0; last && (value == 0 || value == 1) && index < 4; index++) {
+        if (is_name(last, words[value][index])) return false;
+    }
+    return last != NULL;
 }
 
 struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
@@ -249,14 +172,12 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (const char *first = first_token(sql); *first; first = first_token(dqlc_sql_skip_statement(first))) {
         statements++;
         pragmas += is_word(first, "pragma");
-        if (creates_temporary(first)) traits.settings.has_temporary = true;
         if (is_word(first, "commit") || is_word(first, "end")) traits.may_commit = true;
         if (is_word(first, "rollback") && !has_to(first)) traits.may_roll_back = true;
     }
     for (const char *token = skip_blanks(sql); *token; token = next_token(token)) {
         if (is_word(token, "returning")) traits.may_return_rows = true;
         if (is_word(token, "immediate") || is_word(token, "exclusive")) traits.may_begin_with_lock = true;
-        if (is_word(token, "drop")) traits.settings.may_drop = true;
         if (is_parameter(token)) traits.has_parameters = true;
     }
     const char *first = verb(first_token(sql));
@@ -268,10 +189,9 @@ struct dqlc_sql_traits dqlc_sql_scan(const char *sql) {
     for (size_t index = 0; index < sizeof locking / sizeof *locking; index++) {
         if (is_word(first, locking[index])) traits.locks_without_rows = true;
     }
-    if (pragmas > 0) scan_settings(sql, &traits);
-    if (pragmas == 1 && statements == 1) scan_pragma(first, &traits.settings);
-    // A function, for example, can create a TEMP object without a word of it in the SQL.
-    traits.settings.may_hide_temporary = statements > pragmas;
+    traits.has_pragma = pragmas > 0;
+    traits.turns_keys_off = pragmas > 0 && dqlc_sql_changes(sql, "foreign_keys", 1);
+    traits.is_data_version = pragmas == 1 && statements == 1 && is_name(read_pragma(first).name, "data_version");
     traits.is_script = statements > 1 && statements > pragmas;
     return traits;
 }

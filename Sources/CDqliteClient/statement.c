@@ -17,34 +17,6 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
         dqlc_note_changes(client, (int64_t)response->result->rows_affected, response->result->last_insert_rowid);
         dqlc_response_free(response);
     }
-    // After other errors, the call has no time or no session left.
-    if (status == DQLITE_CLIENT_OK || (status == DQLITE_CLIENT_ERROR && !dqlc_may_pass(&client->error))) {
-        dqlc_check_temporary(client);
-    }
-    return status;
-}
-
-// Runs each PRAGMA of a script in a request of its own, so that the node reports which of them are settings.
-static int execute_in_parts(dqlite_client *client, const char *sql) {
-    int status = DQLITE_CLIENT_OK, earlier_outcome = DQLITE_CLIENT_NOT_COMMITTED;
-    for (int64_t deadline = client->call.deadline; *sql;) {
-        const char *rest = dqlc_sql_skip_part(sql);
-        Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
-        exec.sql = strndup(sql, (size_t)(rest - sql));
-        client->call = (struct dqlc_call){.deadline = deadline};
-        status = exec.sql ? execute(client, &exec, dqlc_sql_scan(exec.sql)) : dqlc_fail_memory(&client->error);
-        free(exec.sql);
-        if (status != DQLITE_CLIENT_OK) break;
-        if (!client->call.is_idempotent && (!client->call.has_end || client->call.has_committed)) {
-            earlier_outcome = DQLITE_CLIENT_COMMITTED;
-        } else if (client->renewal.holds_more && earlier_outcome != DQLITE_CLIENT_COMMITTED) {
-            // A repetition of the script could find its TEMP rows.
-            earlier_outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
-        }
-        sql = rest;
-    }
-    bool is_wider = earlier_outcome == DQLITE_CLIENT_COMMITTED || client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED;
-    if (status != DQLITE_CLIENT_OK && is_wider) client->error.outcome = earlier_outcome;
     return status;
 }
 
@@ -56,12 +28,9 @@ int dqlite_client_exec(dqlite_client *client, const char *sql) {
     }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
-    if (client->renewal.setup && !client->transaction.session && *dqlc_sql_skip_part(sql)) {
-        return dqlc_note_missed_pragmas(client, sql, execute_in_parts(client, sql));
-    }
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
-    return dqlc_note_missed_pragmas(client, sql, execute(client, &exec, traits));
+    return execute(client, &exec, traits);
 }
 
 int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error) {
@@ -93,11 +62,11 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
     exec.sql = stmt->sql;
     exec.n_parameters = stmt->parameter_count;
     exec.parameters = stmt->parameters;
-    return dqlc_note_missed_pragmas(stmt->client, stmt->sql, execute(stmt->client, &exec, stmt->traits));
+    return execute(stmt->client, &exec, stmt->traits);
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.
-static int count_parameters(dqlite_client *client, const char *sql, struct dqlc_settings settings, uint64_t *count) {
+static int count_parameters(dqlite_client *client, const char *sql, bool has_pragma, uint64_t *count) {
     Dqlite__PrepareRequest prepare = DQLITE__PREPARE_REQUEST__INIT;
     prepare.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
@@ -106,7 +75,7 @@ static int count_parameters(dqlite_client *client, const char *sql, struct dqlc_
     request.prepare = &prepare;
     Dqlite__Response *response;
     // A PRAGMA can take effect while it is prepared.
-    struct dqlc_sql_traits traits = {.only_reads = true, .settings = settings};
+    struct dqlc_sql_traits traits = {.only_reads = true, .has_pragma = has_pragma};
     int status = dqlc_run(client, &request, traits, DQLITE__RESPONSE__BODY_STATEMENT, &response);
     bool keeps_session = client->transaction.session || dqlc_uses_session(client);
     if (!keeps_session) dqlc_close_session(client, request.session_id);
@@ -129,16 +98,15 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     uint64_t count = 0;
     struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
     int status = dqlc_enter(client);
-    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.settings, &count);
+    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.has_pragma, &count);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
-    if (status != DQLITE_CLIENT_OK) return dqlc_note_missed_pragmas(client, sql, status);
+    if (status != DQLITE_CLIENT_OK) return status;
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
     if (!stmt) return dqlc_fail_memory(&client->error);
     stmt->client = client;
     client->references++;
     stmt->sql = strdup(sql);
-    // The traits point into their SQL.
-    if (stmt->sql) stmt->traits = dqlc_sql_scan(stmt->sql);
+    stmt->traits = traits;
     // For a size of 0, calloc may return NULL.
     stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
     stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);

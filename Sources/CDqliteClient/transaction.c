@@ -98,7 +98,6 @@ int dqlc_begin(dqlite_client *client, int mode) {
     int status = snapshot ? open_snapshot(client, snapshot) : open_transaction(client, mode);
     client->transaction.session = snapshot ? snapshot : client->session;
     client->transaction.has_begun_with_lock = mode != DQLITE_CLIENT_DEFERRED;
-    client->transaction.has_begun_empty = !client->renewal.holds_more;
     if (status != DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     return status;
 }
@@ -124,10 +123,7 @@ int dqlite_client_begin(dqlite_client *client, int mode) {
 int dqlc_commit(dqlite_client *client) {
     struct dqlc_sql_traits traits = {.may_commit = true, .ends_transaction = true};
     int status = client->transaction.is_snapshot ? DQLITE_CLIENT_OK : dqlc_execute(client, "COMMIT", traits);
-    if (status == DQLITE_CLIENT_OK) {
-        dqlc_end_transaction(client);
-        dqlc_check_temporary(client);
-    }
+    if (status == DQLITE_CLIENT_OK) dqlc_end_transaction(client);
     // As in SQLite, a program with DQLITE_CLIENT_SESSION can correct a deferred foreign key, and commit again.
     if (status != DQLITE_CLIENT_OK && !dqlc_acts_like_sqlite(client)) dqlc_roll_back(client, 0);
     return status;
@@ -142,7 +138,6 @@ int dqlite_client_commit(dqlite_client *client) {
 
 void dqlc_roll_back(dqlite_client *client, int64_t deadline) {
     struct dqlc_error error = client->error;
-    client->renewal.holds_more = dqlc_holds_more(client);
     bool may_be_repeated =
         client->transaction.cause.code && dqlc_may_pass(&client->transaction.cause) && !client->transaction.is_in_doubt;
     if (dqlc_acts_like_sqlite(client)) {

@@ -349,8 +349,8 @@ static void early_responses_end_before_the_commit(void) {
 }
 
 static void old_node_is_named(void) {
-    // A DatabaseResponse with the features 1 to 7.
-    struct mock old = {.kind = OPEN, BYTES("\x0e\x08\x7e\xc2\x01\x09\x3a\x07\1\2\3\4\5\6\7")};
+    // A DatabaseResponse with the features 1 to 10, as in 0.10.0.
+    struct mock old = {.kind = OPEN, BYTES("\x11\x08\x7e\xc2\x01\x0c\x3a\x0a\1\2\3\4\5\6\7\10\11\12")};
     dqlite_client *client = start(&old);
     FAILS(dqlite_client_exec(client, WRITE), ERROR, NOT_COMMITTED, "too old for this client; upgrade the node");
     CHECK(strstr(dqlite_client_error_message(client), old.address) && !dqlite_client_error_is_temporary(client));

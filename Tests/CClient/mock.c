@@ -30,7 +30,7 @@ static void transmit_response(struct mock *mock, int socket, const Dqlite__Respo
 static void respond_to_open(struct mock *mock, int socket, const Dqlite__Request *request) {
     Dqlite__DatabaseResponse database = DQLITE__DATABASE_RESPONSE__INIT;
     database.n_features = 1;
-    database.features = (Dqlite__Feature[]){DQLITE__FEATURE__FEATURE_SESSION_STATE};
+    database.features = (Dqlite__Feature[]){DQLITE__FEATURE__FEATURE_SESSION_CONTENTS};
     Dqlite__Response response = DQLITE__RESPONSE__INIT;
     response.request_id = request->request_id;
     response.body_case = DQLITE__RESPONSE__BODY_DATABASE;

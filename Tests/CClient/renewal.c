@@ -82,9 +82,8 @@ static void other_state_ends_the_session(dqlite_client *client) {
 // The text of these calls does not show their effect, or they fail after it.
 static void hidden_state_ends_the_session(dqlite_client *client) {
     const char *calls[] = {
-        "EXPLAIN PRAGMA recursive_triggers = OFF",
-        "PRAGMA recursive_triggers = OFF mistake",
-        "BEGIN; PRAGMA recursive_triggers = OFF; ROLLBACK",
+        "PRAGMA temp.secure_delete = ON",
+        "BEGIN; INSERT INTO mark VALUES (1); COMMIT; BEGIN; DELETE FROM mark WHERE x = 1; ROLLBACK",
         "INSERT INTO watched VALUES (1)",
         "INSERT OR FAIL INTO mark VALUES (1), (NULL)",
         "CREATE TABLE temp.other AS SELECT 1",
@@ -184,7 +183,7 @@ static void later_settings_outlast_a_loss(dqlite_client *client) {
     CHECK(integer(client, "PRAGMA query_only") == 0 && integer(client, "PRAGMA foreign_keys") == 1);
 }
 
-static void only_settings_of_a_script_run_again(dqlite_client *client) {
+static void settings_of_a_script_outlast_a_loss(dqlite_client *client) {
     const char *script = "PRAGMA user_version = 5; PRAGMA cache_size = 77; INSERT INTO t VALUES (1);"
                          "BEGIN; PRAGMA foreign_keys = OFF; COMMIT; PRAGMA legacy_alter_table = ON; mistake";
     FAILS(dqlite_client_exec(client, script), ERROR, COMMITTED, "syntax error");
@@ -198,18 +197,64 @@ static void only_settings_of_a_script_run_again(dqlite_client *client) {
     OK(dqlite_client_reset_session(client));
 }
 
-static void too_many_settings_end_the_session(dqlite_client *client) {
-    for (int different = 2; different <= 20; different += 18) {
-        for (int index = 0; index < 20; index++) {
-            char sql[4200];
-            snprintf(sql, sizeof sql, "PRAGMA cache_size = %4096d", 100 + index % different);
-            OK(dqlite_client_exec(client, sql));
-        }
+// The text of these calls does not show their effect, or they fail after it.
+static void hidden_settings_outlast_a_loss(dqlite_client *client) {
+    const char *calls[] = {
+        "EXPLAIN PRAGMA recursive_triggers = OFF", "PRAGMA recursive_triggers = OFF mistake",
+        "BEGIN; PRAGMA recursive_triggers = OFF; ROLLBACK", "BEGIN; PRAGMA recursive_triggers = OFF"};
+    for (size_t index = 0; index < sizeof calls / sizeof *calls; index++) {
+        dqlite_client_exec(client, calls[index]);
         cut_connection();
-        if (different == 2) CHECK(integer(client, "PRAGMA cache_size") == 101);
+        dqlite_client_rollback(client);
+        CHECK(integer(client, "PRAGMA recursive_triggers") == 0 && integer(client, "SELECT sum(x) FROM mark") == 7);
+        OK(dqlite_client_reset_session(client));
     }
-    FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
-    OK(dqlite_client_reset_session(client));
+}
+
+static void undone_changes_leave_no_state(dqlite_client *client) {
+    const char *calls[] = {
+        "BEGIN IMMEDIATE; CREATE TEMP TABLE w (a); DELETE FROM mark; ROLLBACK", "BEGIN; DROP TABLE mark",
+        "BEGIN; PRAGMA legacy_alter_table = ON; INSERT INTO t VALUES (1); PRAGMA legacy_alter_table = OFF; COMMIT"};
+    for (size_t index = 0; index < sizeof calls / sizeof *calls; index++) {
+        OK(dqlite_client_exec(client, calls[index]));
+        cut_connection();
+        dqlite_client_rollback(client);
+        check_setup(client);
+        CHECK(integer(client, "PRAGMA legacy_alter_table") == 0);
+    }
+    OK(dqlite_client_set_session_setup(client, ""));
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE w (a)"));
+    OK(dqlite_client_exec(client, "DROP TABLE w"));
+    cut_connection();
+    OK(dqlite_client_exec(client, "DELETE FROM t"));
+    OK(dqlite_client_set_session_setup(client, setup));
+}
+
+static void repetition_begins_with_the_earlier_settings(dqlite_client *client) {
+    for (enum loss kind = REQUEST; kind <= RESPONSE; kind++) {
+        OK(dqlite_client_exec(client, "PRAGMA case_sensitive_like = ON"));
+        loss = kind;
+        OK(dqlite_client_exec(
+            client, "BEGIN; INSERT INTO t VALUES ('a' LIKE 'A'); PRAGMA case_sensitive_like = OFF; COMMIT --~"));
+        cut_connection();
+        CHECK(integer(client, "SELECT 'a' LIKE 'A'") == 1 && integer(client, "DELETE FROM t RETURNING x") == 0);
+    }
+}
+
+static void missed_cleanup_ends_the_session(dqlite_client *client) {
+    const char *calls[][2] = {
+        {"PRAGMA ignore_check_constraints = ON", "PRAGMA ignore_check_constraints = OFF"},
+        {"PRAGMA recursive_triggers = OFF", "SELECT 1; PRAGMA main.recursive_triggers(true)"}};
+    for (int index = 0; index < 4; index++) {
+        bool is_cleanup = index & 2;
+        OK(dqlite_client_exec(client, calls[index & 1][0]));
+        OK(dqlite_client_exec(client, "BEGIN"));
+        cut_connection();
+        CHECK(dqlite_client_exec(client, calls[index & 1][is_cleanup]) != DQLITE_CLIENT_OK);
+        dqlite_client_rollback(client);
+        CHECK(dqlite_client_exec(client, "SELECT 1") == (is_cleanup ? DQLITE_CLIENT_SESSION_LOST : DQLITE_CLIENT_OK));
+        OK(dqlite_client_reset_session(client));
+    }
 }
 
 static void child_gets_its_own_session(dqlite_client *client) {
@@ -252,8 +297,11 @@ void test_renewal(const char *addresses) {
     RUN(rows_continue_in_the_next_transaction, client);
     RUN(rows_start_again_after_a_lost_transaction, client);
     RUN(later_settings_outlast_a_loss, client);
-    RUN(only_settings_of_a_script_run_again, client);
-    RUN(too_many_settings_end_the_session, client);
+    RUN(settings_of_a_script_outlast_a_loss, client);
+    RUN(hidden_settings_outlast_a_loss, client);
+    RUN(undone_changes_leave_no_state, client);
+    RUN(repetition_begins_with_the_earlier_settings, client);
+    RUN(missed_cleanup_ends_the_session, client);
     RUN(child_gets_its_own_session, client);
     RUN(nothing_runs_without_the_setup, client);
     dqlite_client_close(client);

@@ -52,10 +52,10 @@ static int read_mark(dqlite_client *client, void *context) {
 static void nothing_runs_without_the_state(dqlite_client *client) {
     const char *scripts[] = {
         "CREATE TEMP TABLE t (x); INSERT INTO t VALUES (1)", DUMP "CREATE TEMPORARY TABLE t AS SELECT 1",
-        DUMP "CREATE TABLE [temp].t AS SELECT 1", DUMP "PRAGMA case_sensitive_like = ON"};
+        DUMP "CREATE TABLE [temp].t AS SELECT 1"};
     for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
         OK(dqlite_client_exec(client, scripts[index]));
-        if (index < 3) OK(dqlite_client_read(client, read_mark, NULL));
+        OK(dqlite_client_read(client, read_mark, NULL));
         FAILS(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY), MISUSE, NOT_COMMITTED, "reset_session");
         FAILS(dqlite_client_read_locally(client, 0), MISUSE, NOT_COMMITTED, "reset_session");
         cut_connection();
@@ -77,37 +77,54 @@ static void usual_pragmas_allow_a_renewal(dqlite_client *client) {
         OK(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY));
         OK(dqlite_client_commit(client));
         check_keys(client);
-        if (index == 3) CHECK(integer(client, "PRAGMA busy_timeout") == 1234);
         cut_connection();
         check_keys(client);
     }
-    const char *settings[] = {"recursive_triggers", "case_sensitive_like", "ignore_check_constraints",
-                              "query_only",         "legacy_alter_table",  "reverse_unordered_selects",
-                              "cell_size_check",    "secure_delete",       "trusted_schema"};
+    CHECK(integer(client, "PRAGMA busy_timeout") == 1234 && integer(client, "PRAGMA cache_size") == 100);
+    OK(dqlite_client_reset_session(client));
+}
+
+static void settings_count_while_they_differ(dqlite_client *client) {
+    // Each has a value, and its default.
+    const char *settings[][3] = {
+        {"recursive_triggers", "1", "0"},
+        {"ignore_check_constraints", "1", "0"},
+        {"query_only", "1", "0"},
+        {"legacy_alter_table", "1", "0"},
+        {"reverse_unordered_selects", "1", "0"},
+        {"cell_size_check", "1", "0"},
+        {"secure_delete", "1", "FAST"},
+        {"trusted_schema", "0", "1"}};
     for (size_t index = 0; index < sizeof settings / sizeof *settings; index++) {
         char sql[100];
-        snprintf(sql, sizeof sql, "PRAGMA cache_size = 100; PRAGMA %s = ON", settings[index]);
+        snprintf(sql, sizeof sql, "PRAGMA %s = %s", settings[index][0], settings[index][1]);
         OK(dqlite_client_exec(client, sql));
-        cut_connection();
-        FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
-        OK(dqlite_client_reset_session(client));
+        snprintf(sql, sizeof sql, "PRAGMA %s", settings[index][0]);
+        for (int count = 0; count < 2; count++) {
+            cut_connection();
+            CHECK(integer(client, sql) == atoi(settings[index][1]));
+        }
+        FAILS(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY), MISUSE, NOT_COMMITTED, "undo them");
+        FAILS(dqlite_client_read_locally(client, 0), MISUSE, NOT_COMMITTED, "undo them");
+        snprintf(sql, sizeof sql, "PRAGMA %s = %s", settings[index][0], settings[index][2]);
+        OK(dqlite_client_exec(client, sql));
+        OK(dqlite_client_begin(client, DQLITE_CLIENT_READ_ONLY));
+        OK(dqlite_client_commit(client));
     }
 }
 
 static void unknown_state_prevents_a_renewal(dqlite_client *client) {
-    // The first one stands for a setting of a later node. The last two create a TEMP table, as a function could.
-    const char *scripts[] = {
-        DUMP "PRAGMA setting_of_a_later_release = ON", DUMP "PRAGMA temp.user_version = 1", DUMP "ANALYZE temp",
-        DUMP "ANALYZE temp; mistake"};
+    // The last two create a TEMP table, as a function could.
+    const char *scripts[] = {DUMP "PRAGMA temp.user_version = 1", DUMP "ANALYZE temp", DUMP "ANALYZE temp; mistake"};
     for (size_t index = 0; index < sizeof scripts / sizeof *scripts; index++) {
-        CHECK_CLIENT((dqlite_client_exec(client, scripts[index]) == DQLITE_CLIENT_OK) == (index < 3));
+        CHECK_CLIENT((dqlite_client_exec(client, scripts[index]) == DQLITE_CLIENT_OK) == (index < 2));
         check_keys(client);
         cut_connection();
         FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
         OK(dqlite_client_reset_session(client));
     }
-    // The node says that this one alone changes nothing.
-    OK(dqlite_client_exec(client, "PRAGMA setting_of_a_later_release = ON"));
+    // The node says that this one changes nothing.
+    OK(dqlite_client_exec(client, DUMP "PRAGMA setting_of_a_later_release = ON"));
     cut_connection();
     check_keys(client);
 }
@@ -150,7 +167,7 @@ static void temporary_objects_count_while_they_exist(dqlite_client *client) {
     cut_connection();
     CHECK(integer(client, "DELETE FROM t RETURNING x") == 4);
 
-    const char *scripts[] = {"CREATE TEMP VIEW t AS SELECT 1", "PRAGMA case_sensitive_like = ON"};
+    const char *scripts[] = {"CREATE TEMP VIEW t AS SELECT 1", "PRAGMA temp.user_version = 1"};
     for (int index = 0; index < 6; index++) {
         if (index >= 2) OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
         OK(dqlite_client_exec(client, scripts[index % 2]));
@@ -205,6 +222,14 @@ static void lost_response_hides_no_state(dqlite_client *client) {
         OK(dqlite_client_reset_session(client));
         CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
     }
+    OK(dqlite_client_begin(client, DQLITE_CLIENT_IMMEDIATE));
+    OK(dqlite_client_exec(client, "CREATE TEMP TABLE t (x); INSERT INTO main.t VALUES (1)"));
+    lose_response(client, "COMMIT --~");
+    dqlite_client_rollback(client);
+    FAILS(dqlite_client_exec(client, "DELETE FROM t"), SESSION_LOST, NOT_COMMITTED, "reset_session");
+    OK(dqlite_client_reset_session(client));
+    CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
+
     lose_response(client, "INSERT INTO t SELECT temp.x FROM (SELECT 1 AS x) AS temp --~");
     CHECK(integer(client, "DELETE FROM t RETURNING x") == 1);
 }
@@ -241,6 +266,7 @@ void test_settings(const char *addresses) {
     RUN(foreign_keys_end_with_their_transaction, client);
     RUN(nothing_runs_without_the_state, client);
     RUN(usual_pragmas_allow_a_renewal, client);
+    RUN(settings_count_while_they_differ, client);
     RUN(unknown_state_prevents_a_renewal, client);
     RUN(data_version_shows_the_commits_around_a_loss, client, addresses);
     RUN(temporary_objects_count_while_they_exist, client);

@@ -363,6 +363,16 @@ class Sessions(NodeTest):
             other.execute(INSERT, [number])
             self.assertNotEqual(connection.execute("PRAGMA data_version").fetchone(), before)
 
+    def test_what_is_undone_costs_no_session(self) -> None:
+        connection = self.connect_with_table()
+        for script in [
+            "CREATE TEMP TABLE w (a); DROP TABLE w", "BEGIN; CREATE TEMP TABLE w (a); ROLLBACK",
+            "BEGIN; PRAGMA legacy_alter_table = ON; CREATE TABLE u (x); PRAGMA legacy_alter_table = OFF; COMMIT",
+        ]:
+            connection.executescript(script)
+            self.link.cut()
+            self.assertEqual(connection.execute("SELECT count(*) FROM t").fetchone(), (0,))
+
     def test_a_temporary_table_does_not_vanish_silently(self):
         connection = self.connect_with_table()
         connection.executescript("PRAGMA foreign_keys = OFF; CREATE TEMP TABLE t (x)")

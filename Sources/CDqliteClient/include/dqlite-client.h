@@ -198,22 +198,27 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // A client runs its calls in one session on the leader, so PRAGMA settings and TEMP objects last from call to call. The
 // session ends with its connection: when the leader changes, after a lost response, and in the child of a fork().
 //
-// The node reports whether the session gets a setting, a TEMP object, or TEMP rows. If it has not, the session renews
-// itself: the client replaces one that has ended, and carries over the results of last_insert_rowid(), changes(), and
-// total_changes(). Otherwise, all statements fail with DQLITE_CLIENT_SESSION_LOST, so that none runs without its
-// settings. That error has an outcome, and is not temporary. Such a session also excludes local reads and the mode
-// DQLITE_CLIENT_READ_ONLY. Undoing a setting does not help, so call dqlite_client_reset_session() when you no longer
-// need it. Dropping all TEMP objects helps, unless DQLITE_CLIENT_SESSION is set. For lasting settings, call
-// dqlite_client_set_session_setup().
+// The node reports what the session holds. Unless that includes TEMP objects, the session renews itself: the client
+// replaces one that has ended, and carries over its settings, and the results of last_insert_rowid(), changes(), and
+// total_changes(). Otherwise, all statements fail with DQLITE_CLIENT_SESSION_LOST until you call
+// dqlite_client_reset_session(). That error has an outcome, and is not temporary. Objects that you have dropped, or
+// whose transaction has not committed, do not count. For lasting ones, call dqlite_client_set_session_setup().
 //
-// PRAGMA data_version does not count as a setting. Its result changes with each new session, so that you miss no
-// commit. The table pragma_data_version does count.
+// Two failures prevent a renewal too. One is a call that fails in a failover, if it would have changed a setting again
+// that you have changed before, because that may have been your cleanup. The other is a call that may have committed,
+// but gets neither its response nor its receipt, if it may have changed a setting or a TEMP object.
+//
+// While the session has a TEMP object or a setting, it excludes local reads and the mode DQLITE_CLIENT_READ_ONLY.
+// Settings for speed and waiting exclude nothing, and are never a cleanup. These are busy_timeout, cache_size,
+// automatic_index, and analysis_limit. A new session does not get defer_foreign_keys.
+//
+// The result of PRAGMA data_version changes with each new session, so that you miss no commit. In a batch, that PRAGMA
+// counts like a TEMP object that you cannot drop. So do the table pragma_data_version, and values that a PRAGMA sets
+// for the database "temp".
 //
 // By default, two things end with the call that has begun them outside a transaction. One is a transaction of its SQL,
-// which is rolled back. The other is PRAGMA foreign_keys = OFF, which does not count as a setting. A call fails if it
-// leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs. The PRAGMAs busy_timeout,
-// cache_size, automatic_index, and analysis_limit do not count either. They last until the session renews itself.
-// If such a call also has a PRAGMA with a value that the library does not know, that one counts as a setting.
+// which is rolled back. The other is PRAGMA foreign_keys = OFF, and with it PRAGMA writable_schema = ON. A call fails
+// if it leaves a transaction open, or if it turns foreign keys off and has only PRAGMAs.
 //
 // With DQLITE_CLIENT_SESSION, a client behaves like one connection of SQLite instead. PRAGMA foreign_keys lasts, and
 // PRAGMA busy_timeout limits the wait for the write lock. SQL can begin and end transactions, and
@@ -230,12 +235,9 @@ dqlite_client_set_interrupt_hook(dqlite_client *client, dqlite_client_interrupt_
 // "PRAGMA recursive_triggers = ON", or "". It must be safe to repeat, and must leave no transaction open. If it fails,
 // so does the call that has needed it.
 //
-// A new session also gets the settings of later PRAGMAs, up to 64 KiB of different ones, except for
-// defer_foreign_keys. Other changes after the setup prevent a renewal: TEMP objects and their rows, a PRAGMA that fails
-// after it has taken effect, and a setting in a batch, or in a script while a transaction is open. A statement outside
-// of a transaction counts as such a change if the client gets neither its response nor its receipt. So does a call
-// that fails in a failover, if it would have given one of those later settings another value, because that may have
-// been the program's cleanup. Settings for speed and waiting are exempt.
+// A new session also gets the settings of later PRAGMAs. The TEMP objects of the setup allow a renewal only until you
+// commit a change of any TEMP object or its rows. Each statement outside of a transaction prevents a renewal if the
+// client gets neither its response nor its receipt.
 DQLITE_CLIENT_API int dqlite_client_set_session_setup(dqlite_client *client, const char *setup);
 
 // Rolls back an open transaction, and replaces the session with one that has only its setup, if there is one. Run your
