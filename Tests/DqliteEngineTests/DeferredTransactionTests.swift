@@ -193,7 +193,24 @@ import Testing
         #expect(try pair.engine.session().query("SELECT 'a' LIKE 'A', changes()").rows == [[.integer(1), .integer(0)]])
     }
 
-    @Test func settingBetweenTwoQueriesEndsTheRight() throws {
+    @Test func checkHasTheSettingsOfAResumedSession() throws {
+        let pair = try Pair()
+        var context = RequestContext()
+        context.resumedState = SessionState()
+        context.resumedState?.contents = SessionContents(settings: [
+            SessionSetting(name: "case_sensitive_like", value: 1)
+        ])
+        let sink = CollectingSink()
+        pair.one.session.run(.execSQL, revision: 0, request: Bytes([]), context: context, sink: sink)
+        #expect(sink.waitForEnd() == .empty)
+        for (letter, survives) in [("X", true), ("x", false)] {
+            try pair.one.exec("BEGIN")
+            _ = try pair.one.query("SELECT count(*) FROM other WHERE a NOT LIKE 'X'")
+            #expect(try pair.survives("INSERT INTO other VALUES ('\(letter)')") == survives)
+        }
+    }
+
+    @Test func settingAfterAQueryEndsTheRight() throws {
         let pair = try Pair()
         try pair.one.exec("BEGIN")
         _ = try pair.one.query("SELECT count(*) FROM other WHERE a LIKE 'X'")
@@ -214,7 +231,7 @@ import Testing
         #expect(try pair.survives("UPDATE other SET a = 0 WHERE rowid = \(changedRow)") == survives)
     }
 
-    @Test(arguments: [(Self.unrelated, true), ("DELETE FROM t", false)])
+    @Test(arguments: [("INSERT INTO other VALUES (1)", true), ("DELETE FROM t", false)])
     func commitDuringTheWaitForTheLockIsChecked(commit: String, survives: Bool) throws {
         let held = try HeldEngine(after: Self.schema.joined(separator: ";"))
         let (one, two) = (try held.session(), try held.session())

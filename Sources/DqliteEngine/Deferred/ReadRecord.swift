@@ -1,5 +1,3 @@
-internal import CDqliteSQLite
-
 /// The statements of a deferred transaction before its first write, with which the node can check its queries, and
 /// begin it again on a newer snapshot (rule 97). It has no rows, so a transaction that only reads pays only for a copy
 /// of its SQL and its parameters.
@@ -14,8 +12,8 @@ final class ReadRecord {
     private(set) var queries: [RecordedQuery] = []
     /// The digests of the first queries on the transaction's snapshot. They are computed only when they are needed.
     private(set) var digests: [[UInt8]] = []
-    /// The value of ``Authorizer/querySettings`` when the transaction began.
-    let querySettings: [String: Int]
+    /// The value of ``Authorizer/querySettingChanges`` when the transaction began.
+    let querySettingChanges: UInt64
     /// How long the queries have run for the client, in nanoseconds.
     private var duration: Int64 = 0
     /// How long the queries may run in total, each time, in nanoseconds.
@@ -23,8 +21,8 @@ final class ReadRecord {
     private var size = 0
     private let memory: SessionMemory
 
-    init(querySettings: [String: Int], maximumDuration: Duration, memory: SessionMemory) {
-        self.querySettings = querySettings
+    init(querySettingChanges: UInt64, maximumDuration: Duration, memory: SessionMemory) {
+        self.querySettingChanges = querySettingChanges
         self.maximumDuration = Int64(maximumDuration / .microseconds(1)) * 1000
         self.memory = memory
     }

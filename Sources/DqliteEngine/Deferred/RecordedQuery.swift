@@ -120,6 +120,8 @@ struct RecordedQuery {
         if own.hasModules, Bytecode.opensVirtualTable(statement, on: connection) != false { return false }
         let calledOwn = called.filter { own.record.versions[$0] != nil }
         guard !calledOwn.isEmpty else { return true }
+        // `PRAGMA case_sensitive_like` puts SQLite's own LIKE in the place of the application's.
+        if connection.authorizer.hasAllowedState, calledOwn.contains(DefinitionKey(.function, "like")) { return false }
         // The first column is the name, and the sixth has the flags.
         let overloads = try? connection.texts(of: "PRAGMA function_list")
         return overloads?.allSatisfy { row in

@@ -1,6 +1,5 @@
 internal import CDqliteSQLite
 internal import DqliteProtocol
-internal import DqliteSQL
 
 /// Lets a deferred transaction write although others have committed since its first read, if its queries still have the
 /// same results (rule 97). A transaction without a ``ReadRecord`` has lost that right, and SQLite refuses its write.
@@ -19,7 +18,7 @@ extension StatementRunner {
         if traits.contains(.isTransactionControl) {
             if !execution.effects.expectsTransaction {
                 writer.reads = ReadRecord(
-                    querySettings: connection.authorizer.querySettings,
+                    querySettingChanges: connection.authorizer.querySettingChanges,
                     maximumDuration: self.configuration.maximumRecordedDuration,
                     memory: self.database.parts.sessionMemory)
             }
@@ -83,9 +82,11 @@ extension StatementRunner {
         self.assertMayWrite()
         let connection = writer.connection
         try self.keepRecord(of: writer) { () throws(EngineError) in
-            try reads.querySettings == connection.authorizer.querySettings && !connection.hasActiveStatement
-                && !connection.mayHaveUsedTemporary() && reads.completeDigests(on: connection)
-                && self.newestState(confirms: reads, of: connection)
+            guard reads.querySettingChanges == connection.authorizer.querySettingChanges,
+                !connection.hasActiveStatement, try !connection.mayHaveUsedTemporary(),
+                reads.completeDigests(on: connection)
+            else { return false }
+            return try self.newestState(confirms: reads, of: writer)
         }
         guard writer.reads != nil else { return }
         do throws(EngineError) {
@@ -111,25 +112,22 @@ extension StatementRunner {
 
     /// Runs the queries on a second connection, so that the transaction keeps its snapshot if a result has changed.
     /// The write lock keeps the state that this connection sees the newest one.
-    private func newestState(confirms reads: ReadRecord, of connection: Connection) throws(EngineError) -> Bool {
-        let schemaVersion = try connection.schemaVersion()
-        // This PRAGMA cannot be read.
-        let settings = try reads.querySettings.keys.map { name throws(EngineError) in
-            let query = name == "case_sensitive_like" ? "SELECT 'a' NOT LIKE 'A'" : "PRAGMA \(name)"
-            return "PRAGMA \(name) = \(try connection.texts(of: query).first?.first ?? "")"
-        }
-        let writer = try self.database.takeWriter(isPrivate: false) ?? self.connectWriter()
+    private func newestState(confirms reads: ReadRecord, of own: Writer) throws(EngineError) -> Bool {
+        let schemaVersion = try own.connection.schemaVersion()
+        let writer =
+            if let spare = self.database.takeWriter(isPrivate: false) { spare } else { try self.connectWriter() }
         let second = writer.connection
         second.progress.stopFlag = self.stopFlag
         defer {
             self.stopFlag.attach(nil)
             second.rollBack()
-            if settings.isEmpty, writer.clean() { self.database.returnWriter(writer) }
+            if writer.clean() { self.database.returnWriter(writer) }
         }
         try self.updateDefinitions(of: second) { false }
         var isSame = false
         try self.perform(on: second) { () throws(EngineError) in
-            for sql in settings + ["BEGIN"] { try second.execute(sql) }
+            try writer.copyQuerySettings(of: own)
+            try second.execute("BEGIN")
             guard try second.schemaVersion() == schemaVersion else { return }
             second.refreshSchema()
             // The queries must not use an index that another version of SQLite may have built (rule 67).
@@ -158,6 +156,20 @@ extension Statement {
     fileprivate var isSetting: Bool {
         self.traits.contains(.isPragma) && self.traits.isDisjoint(with: [.writes, .readsSession])
             && (self.traits.contains(.needsOverlay) || self.columnCount == 0)
+    }
+}
+
+extension Writer {
+    /// Gives a clean connection the settings of another one that can change the results of queries.
+    fileprivate func copyQuerySettings(of other: Writer) throws(EngineError) {
+        guard other.connection.authorizer.hasAllowedState else { return }
+        for setting in PragmaPolicy.querySettings.sorted().map({ ConnectionSetting(name: $0) }) {
+            let value = try setting.value(on: other)
+            guard value != setting.defaultValue else { continue }
+            // This keeps the connection from serving another session.
+            self.connection.authorizer.hasAllowedState = true
+            try setting.set(value, on: self)
+        }
     }
 }
 

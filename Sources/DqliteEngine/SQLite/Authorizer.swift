@@ -125,8 +125,8 @@ final class Authorizer {
     var hasSeenDefinition = false
     /// Whether the SQL that an extension runs must leave the transaction alone, because it adopts new definitions.
     var keepsTransaction = false
-    /// How often a statement has set each of the ``PragmaPolicy/querySettings``.
-    private(set) var querySettings: [String: Int] = [:]
+    /// How often a statement has set one of the ``PragmaPolicy/querySettings``.
+    private(set) var querySettingChanges: UInt64 = 0
     /// Collects the functions of all statements that SQLite compiles, unless it is `nil`.
     var calledFunctions: Set<DefinitionKey>?
     /// Whether SQLite has to skip the last action instead of rejecting the statement.
@@ -516,9 +516,7 @@ final class Authorizer {
                 self.hasLeftUnlistedState = true
             }
             if name.lowercased() == "foreign_keys" { self.changedTables.begin() }
-            if PragmaPolicy.querySettings.contains(name.lowercased()) {
-                self.querySettings[name.lowercased(), default: 0] += 1
-            }
+            if PragmaPolicy.querySettings.contains(name.lowercased()) { self.querySettingChanges += 1 }
             if name.lowercased() == "query_only" {
                 self.hasAllowedQueryOnly = true
             } else {

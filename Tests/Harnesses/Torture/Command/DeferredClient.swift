@@ -101,7 +101,7 @@ struct DeferredClient {
             ListTransaction.Step.read(list: list, values: isDone ? response.lists[index] : nil)
         }
         self.workload.recorder.record(
-            Operation(
+            TortureChecks.Operation(
                 client: self.number, began: began, ended: self.run.clock.now, outcome: response.outcome,
                 action: ListTransaction(reads + [.append(list: request.list, value: request.value)])))
     }
