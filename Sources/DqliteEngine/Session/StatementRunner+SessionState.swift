@@ -125,7 +125,11 @@ extension StatementRunner {
                 message: "changes and total_changes must be from 0 to \(Self.largestCount), but are "
                     + "\(state.changes) and \(state.totalChanges)")
         }
-        if self.overlay != nil || state.contents != nil, let place = Placement(of: self.running, in: self).place(from: thread) { return .moves(place) }
+        if self.overlay != nil || state.contents != nil,
+            let place = Placement(of: self.running, in: self).place(from: thread)
+        {
+            return .moves(place)
+        }
         if let settings = state.contents?.settings { try self.resume(with: try self.values(of: settings)) }
         let counts = Connection.ChangeCounts(latest: state.changes, total: state.totalChanges)
         if let writer = self.overlay {
