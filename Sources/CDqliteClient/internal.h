@@ -243,7 +243,7 @@ struct dqlc_sql_traits {
 const char *dqlc_sql_first_token(const char *sql, size_t *size);
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
-// Returns whether the SQL may create a TEMP object, or has a PRAGMA with a value other than foreign_keys.
+// Returns whether the SQL may create a TEMP object, or sets a PRAGMA other than foreign_keys and user_version.
 bool dqlc_sql_may_leave_state(const char *sql);
 // Returns whether the last PRAGMA with this name and a value may give its setting another value than `value`.
 bool dqlc_sql_changes(const char *sql, const char *name, int64_t value);

@@ -147,7 +147,9 @@ bool dqlc_sql_may_leave_state(const char *sql) {
         if (creates_temporary(token)) return true;
         if (!is_word(token, "pragma")) continue;
         struct pragma pragma = read_pragma(token);
-        if (pragma.value && !is_name(pragma.name, "foreign_keys")) return true;
+        // Migrations have these two. Only the version of the TEMP database would belong to the session.
+        bool is_harmless = is_name(pragma.name, "foreign_keys") || is_name(next_token(token), "user_version");
+        if (pragma.value && !is_harmless) return true;
     }
     return false;
 }
