@@ -204,6 +204,8 @@ def test_installation():
     (version,) = re.findall(r'define DQLITE_CLIENT_VERSION "(.*)"', (prefix / "include/dqlite-client.h").read_text())
     expect(run("pkg-config", "--modversion", "dqlite-client").strip(), version.partition("-")[0])
 
+    run("protoc", "-I", prefix / "share/libdqlite-client/proto", "--python_out=.", "dqlite/envelope.proto")
+
     shared = prefix / "lib/libdqlite-client.so"
     declared = re.findall(r"^DQLITE_CLIENT_API [^(;]*?(\w+)\(", (prefix / "include/dqlite-client.h").read_text(), re.M)
     expect(sorted(run("nm", "-D", "--defined-only", "-j", shared).split()), sorted(declared))
