@@ -4,14 +4,29 @@
 // The limit of a node.
 enum { MAXIMUM_PARAMETERS = 32766 };
 
+// Returns a number that the index of no valid parameter exceeds. It may be too large, and so needs no tokens.
+static size_t bound_of_parameters(const char *sql) {
+    size_t bound = 0;
+    for (; bound < MAXIMUM_PARAMETERS && (sql = strpbrk(sql, "?$@:#")); sql++) {
+        size_t number = *sql == '?' ? strtoul(sql + 1, NULL, 10) : 0;
+        bound = number > bound ? number : bound + 1;
+    }
+    return bound < MAXIMUM_PARAMETERS ? bound : MAXIMUM_PARAMETERS;
+}
+
 PyObject *find_parameters(PyObject *Py_UNUSED(module), PyObject *arguments) {
     const char *sql;
     if (!PyArg_ParseTuple(arguments, "s", &sql)) return NULL;
-    if (!dqlc_sql_scan(sql).has_parameters) return PyTuple_New(0);
-    char **texts = calloc(MAXIMUM_PARAMETERS, sizeof *texts);
-    int count = texts ? dqlc_sql_name_parameters(sql, texts, MAXIMUM_PARAMETERS) : -1;
-    PyObject *names = count < 0 ? PyErr_NoMemory() : make_names(texts, count);
-    for (int index = 0; texts && index < (count < 0 ? MAXIMUM_PARAMETERS : count); index++) free(texts[index]);
+    size_t bound = bound_of_parameters(sql);
+    if (bound == 0) return PyTuple_New(0);
+    char **texts = calloc(bound, sizeof *texts);
+    int count = texts ? dqlc_sql_name_parameters(sql, texts, bound) : -1;
+    PyObject *names = count < 0 ? PyErr_NoMemory() : PyTuple_New(count);
+    for (int index = 0; names && index < count; index++) {
+        PyObject *name = Py_BuildValue("z", texts[index]);
+        if (!name || PyTuple_SetItem(names, index, name) != 0) Py_CLEAR(names);
+    }
+    for (size_t index = 0; texts && index < bound; index++) free(texts[index]);
     free(texts);
     return names;
 }
@@ -100,13 +115,16 @@ PyObject *client_run_batch(Client *self, PyObject *statements) {
     return batch ? leave_with_results(self, batch, dqlite_client_batch_run(batch)) : NULL;
 }
 
-static bool can_batch_rows(const dqlite_client *client) {
-    return dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_OPEN &&
-           client->link->has_transparent_batches;
+static bool has_transparent_batches(const dqlite_client *client) {
+    return client->link && client->link->has_transparent_batches;
+}
+
+static bool can_run_rows(const dqlite_client *client) {
+    return dqlite_client_transaction_state(client) == DQLITE_CLIENT_TRANSACTION_OPEN && has_transparent_batches(client);
 }
 
 PyObject *client_can_batch_rows(Client *self, PyObject *Py_UNUSED(none)) {
-    return client_check(self) ? PyBool_FromLong(can_batch_rows(self->client)) : NULL;
+    return client_check(self) ? PyBool_FromLong(has_transparent_batches(self->client)) : NULL;
 }
 
 // Runs the items of executemany(), and adds up their changes.
@@ -122,7 +140,7 @@ static int run_rows(dqlite_client *client, dqlite_client_batch *batch, long long
         dqlc_note_changes(
             client, dqlite_client_batch_changes(batch, count - 1),
             dqlite_client_batch_last_insert_rowid(batch, count - 1));
-    } else if (can_batch_rows(client) && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED) {
+    } else if (can_run_rows(client) && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED) {
         // The rollback to a savepoint has left the counts of the undone items.
         dqlc_set_counts(client, &counts);
     }
@@ -131,7 +149,7 @@ static int run_rows(dqlite_client *client, dqlite_client_batch *batch, long long
 
 PyObject *client_run_rows(Client *self, PyObject *statements) {
     if (!client_check(self)) return NULL;
-    if (!can_batch_rows(self->client)) return Py_NewRef(Py_None);
+    if (!can_run_rows(self->client)) return Py_NewRef(Py_None);
     dqlite_client_batch *batch = enter_with_batch(self, statements);
     if (!batch) return NULL;
     long long changes = 0;

@@ -164,9 +164,10 @@ static PyObject *client_set_tls(Client *self, PyObject *arguments) {
     return none_if(client_leave(self, dqlite_client_set_tls(self->client, certificate, key, ca, name)));
 }
 
-static PyObject *client_prepare(Client *self, PyObject *arguments) {
+static PyObject *client_new_statement(Client *self, PyObject *arguments) {
     const char *sql;
-    return PyArg_ParseTuple(arguments, "s", &sql) ? statement_new(statement_type, self, sql) : NULL;
+    unsigned count;
+    return PyArg_ParseTuple(arguments, "sI", &sql, &count) ? statement_new(statement_type, self, sql, count) : NULL;
 }
 
 static PyObject *client_run_script(Client *self, PyObject *arguments) {
@@ -260,6 +261,26 @@ static PyObject *client_transaction_state(Client *self, PyObject *Py_UNUSED(none
     return client_check(self) ? PyLong_FromLong(dqlite_client_transaction_state(self->client)) : NULL;
 }
 
+static PyObject *client_has_begun_with_lock(Client *self, PyObject *Py_UNUSED(none)) {
+    if (!client_check(self)) return NULL;
+    const struct dqlc_transaction *transaction = &self->client->transaction;
+    return PyBool_FromLong(transaction->has_begun_with_lock && !transaction->is_snapshot);
+}
+
+static PyObject *client_may_have_temporary(Client *self, PyObject *Py_UNUSED(none)) {
+    if (!client_check(self)) return NULL;
+    const dqlite_client *client = self->client;
+    bool is_set_up = client->link && client->link->session == client->session;
+    const struct dqlc_contents *contents = &client->renewal.contents;
+    return PyBool_FromLong(
+        !is_set_up || contents->is_unknown || contents->temporary_version != 0 || contents->is_changing_temporary);
+}
+
+static PyObject *client_round_trip(Client *self, PyObject *Py_UNUSED(none)) {
+    if (!client_check(self)) return NULL;
+    return PyFloat_FromDouble(self->client->link ? (double)self->client->link->round_trip / 1000 : 0);
+}
+
 // The GIL keeps this function apart from close().
 static PyObject *client_interrupt(Client *self, PyObject *Py_UNUSED(none)) {
     if (self->client) dqlite_client_interrupt(self->client);
@@ -300,7 +321,7 @@ static PyObject *first_token(PyObject *Py_UNUSED(module), PyObject *text) {
 static PyMethodDef client_methods[] = {
     {"set_timeout", (PyCFunction)client_set_timeout, METH_VARARGS, NULL},
     {"set_tls", (PyCFunction)client_set_tls, METH_VARARGS, NULL},
-    {"prepare", (PyCFunction)client_prepare, METH_VARARGS, NULL},
+    {"new_statement", (PyCFunction)client_new_statement, METH_VARARGS, NULL},
     {"run_script", (PyCFunction)client_run_script, METH_VARARGS, NULL},
     {"run_batch", (PyCFunction)client_run_batch, METH_O, NULL},
     {"can_batch_rows", (PyCFunction)client_can_batch_rows, METH_NOARGS, NULL},
@@ -312,6 +333,9 @@ static PyMethodDef client_methods[] = {
     {"transact", (PyCFunction)client_transact, METH_VARARGS, NULL},
     {"was_signaled", (PyCFunction)client_was_signaled, METH_NOARGS, NULL},
     {"transaction_state", (PyCFunction)client_transaction_state, METH_NOARGS, NULL},
+    {"has_begun_with_lock", (PyCFunction)client_has_begun_with_lock, METH_NOARGS, NULL},
+    {"may_have_temporary", (PyCFunction)client_may_have_temporary, METH_NOARGS, NULL},
+    {"round_trip", (PyCFunction)client_round_trip, METH_NOARGS, NULL},
     {"interrupt", (PyCFunction)client_interrupt, METH_NOARGS, NULL},
     {"close", (PyCFunction)client_close, METH_NOARGS, NULL},
     {"abandon", (PyCFunction)client_abandon, METH_NOARGS, NULL},

@@ -40,7 +40,7 @@ typedef struct {
 } Client;
 
 extern PyType_Spec statement_spec;
-PyObject *statement_new(PyObject *type, Client *owner, const char *sql);
+PyObject *statement_new(PyObject *type, Client *owner, const char *sql, size_t parameter_count);
 
 // Each function that returns false has set an exception.
 bool client_check(Client *self);
@@ -69,7 +69,6 @@ struct cells {
 
 // Fills `value` for the parameter with this index, from 1 on. Returns the object that owns its bytes, or NULL.
 PyObject *convert_parameter(PyObject *parameter, int index, PyObject *adapt, Dqlite__Value *value);
-PyObject *make_names(char *const *texts, int count);
 // This needs no GIL.
 void copy_row(const dqlite_client_stmt *stmt, struct cells *cells);
 PyObject *make_rows(const struct cells *cells, int column_count);

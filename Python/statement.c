@@ -10,13 +10,13 @@ typedef struct {
     struct handle *handle;
 } Statement;
 
-PyObject *statement_new(PyObject *type, Client *owner, const char *sql) {
+PyObject *statement_new(PyObject *type, Client *owner, const char *sql, size_t parameter_count) {
     Statement *self = (Statement *)PyType_GenericAlloc((PyTypeObject *)type, 0);
     if (!self) return NULL;
     self->owner = (Client *)Py_NewRef((PyObject *)owner);
     if (!(self->handle = calloc(1, sizeof *self->handle))) PyErr_NoMemory();
-    if (!self->handle || !client_enter(owner) ||
-        !client_leave(owner, dqlite_client_prepare(owner->client, sql, &self->handle->stmt))) {
+    if (!self->handle || !client_check(owner) ||
+        !client_succeeded(owner, dqlc_statement_new(owner->client, sql, parameter_count, &self->handle->stmt))) {
         Py_CLEAR(self);
     }
     return (PyObject *)self;
@@ -39,8 +39,12 @@ static void statement_dealloc(Statement *self) {
     free_object(self);
 }
 
-static PyObject *statement_parameter_names(Statement *self, PyObject *Py_UNUSED(none)) {
-    return make_names(self->handle->stmt->names, dqlite_client_parameter_count(self->handle->stmt));
+static PyObject *statement_compile(Statement *self, PyObject *Py_UNUSED(none)) {
+    if (!client_enter(self->owner)) return NULL;
+    dqlite_client_stmt *compiled;
+    int status = dqlite_client_prepare(self->owner->client, self->handle->stmt->sql, &compiled);
+    dqlite_client_finalize(compiled);
+    return client_leave(self->owner, status) ? Py_NewRef(Py_None) : NULL;
 }
 
 static int bind_converted(dqlite_client_stmt *stmt, int index, const Dqlite__Value *value) {
@@ -134,7 +138,7 @@ static PyObject *statement_reset(Statement *self, PyObject *Py_UNUSED(none)) {
 }
 
 static PyMethodDef methods[] = {
-    {"parameter_names", (PyCFunction)statement_parameter_names, METH_NOARGS, NULL},
+    {"compile", (PyCFunction)statement_compile, METH_NOARGS, NULL},
     {"start", (PyCFunction)statement_start, METH_VARARGS, NULL},
     {"fetch", (PyCFunction)statement_fetch, METH_NOARGS, NULL},
     {"is_arriving", (PyCFunction)statement_is_arriving, METH_NOARGS, NULL},

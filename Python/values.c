@@ -39,15 +39,6 @@ PyObject *convert_parameter(PyObject *parameter, int index, PyObject *adapt, Dql
     return object;
 }
 
-PyObject *make_names(char *const *texts, int count) {
-    PyObject *names = PyTuple_New(count);
-    for (int index = 0; names && index < count; index++) {
-        PyObject *name = Py_BuildValue("z", texts[index]);
-        if (!name || PyTuple_SetItem(names, index, name) != 0) Py_CLEAR(names);
-    }
-    return names;
-}
-
 static inline void append(struct cells *cells, const void *bytes, size_t size) {
     if (cells->size + size > cells->capacity) {
         size_t capacity = 2 * cells->capacity + size + 512;

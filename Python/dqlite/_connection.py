@@ -189,19 +189,9 @@ class Connection:
         with self._lock:
             self._check_open()
             self._check_caller()
-            try:
-                is_in_block = self._block_count > 0 and not batch._only_reads and self._begin_mode("INSERT") is not None
-                if is_in_block and not self._client.transaction_state():
-                    self._transaction = None
-                    # After a query of the batch, its writes could no longer wait for the lock.
-                    self._client.begin(True)
-                self._begin_for("")
-                results = self._client.run_batch(batch._statements)
-            except _errors.Error as error:
-                self._note(error, may_commit=False)
-                raise
-            except UnicodeDecodeError as cause:
-                raise invalid_text(cause, "unknown" if self.in_transaction else "committed") from None
+            # After a query of the batch, its writes could no longer wait for the lock.
+            locks = self._block_count > 0 and not batch._only_reads
+            results = self._run_batch(batch._statements, "INSERT" if locks else "", locks)
             return [Cursor(self)._show(result) for result in results]
 
     def commit(self) -> None:
@@ -404,14 +394,20 @@ class Connection:
             return False
         return not self._transaction.has_written and self.in_transaction
 
-    def _can_batch_rows(self) -> bool:
-        """Returns whether a transaction is open, on a leader whose limits let many rows share a request.
-
-        They do not if its --maximum-statement-duration is below its --maximum-transaction-duration, if it has
-        --maximum-temporary-size, or if it limits requests to less than 2 MiB.
-        """
+    def _take_lock(self) -> None:
+        """Takes the write lock, in a new transaction if none is open. In write() and read(), this does nothing."""
         with self._lock:
-            return self._client.can_batch_rows()
+            self._check_open()
+            self._check_caller()
+            if self._run or self._holds_lock:
+                return
+            if not self._client.transaction_state():
+                self.execute("BEGIN IMMEDIATE")
+                return
+            # SQL has no statement that only takes the lock. This one is a write, but changes no row and no count.
+            self.execute("PRAGMA incremental_vacuum(1)")
+            if self._transaction:
+                self._transaction.holds_lock = True
 
     def _suspend_keys_for(self, sql: str) -> bool:
         """Turns foreign keys off if the SQL is a DROP TABLE that needs this. If so, call `_resume_keys` after it."""
@@ -423,6 +419,24 @@ class Connection:
             _drops.resume_keys(self)
 
     # The rest is for cursors, which hold the lock.
+
+    @property
+    def _holds_lock(self) -> bool:
+        """True if the open transaction is known to hold the write lock."""
+        if not self._has_open_transaction():
+            return False
+        return self._client.has_begun_with_lock() or (self._transaction is not None and self._transaction.holds_lock)
+
+    def _run_batch(self, statements: list[bytes], verb: str, locks: bool = False) -> "list[_library.BatchResult]":
+        """Runs a batch, which begins a transaction like a statement with this first word."""
+        try:
+            self._begin_for(verb, locks=locks)
+            return self._client.run_batch(statements)
+        except _errors.Error as error:
+            self._note(error, may_commit=False)
+            raise
+        except UnicodeDecodeError as cause:
+            raise invalid_text(cause, "unknown" if self.in_transaction else "committed") from None
 
     def _note_keys(self, sql: str) -> None:
         # In a transaction, the PRAGMA only undoes an earlier one.
@@ -463,15 +477,18 @@ class Connection:
             return None
         return self._isolation_level in ("IMMEDIATE", "EXCLUSIVE")
 
-    def _begin_for(self, verb: str, only_reads: bool = False) -> Transaction | None:
-        """Begins a transaction if a statement with this first word needs one, and returns the open transaction."""
+    def _begin_for(self, verb: str, only_reads: bool = False, locks: bool = False) -> Transaction | None:
+        """Begins a transaction if a statement with this first word needs one, and returns the open transaction.
+
+        With `locks`, a new transaction takes the write lock at each isolation level.
+        """
         if self._open_errors and not self._run:
             self._open_errors.clear()
         if not self._client.transaction_state():
             self._transaction = None
             if (takes_lock := self._begin_mode(verb)) is None:
                 return None
-            self._client.begin(takes_lock)
+            self._client.begin(takes_lock or locks)
         self._transaction = transaction = self._transaction or Transaction()
         transaction.has_written |= not only_reads and verb not in ("SAVEPOINT", "RELEASE", "PRAGMA")
         return transaction

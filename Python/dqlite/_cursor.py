@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
+import operator
+import sqlite3
 import time
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -11,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from ._drops import DroppedTable, follow_rename, may_commit
 from ._errors import Error, OperationalError, Outcome, ProgrammingError
-from ._many import ManyRuns
+from ._many import ManyRuns, run_in_pages
 from ._statement import CHANGING_VERBS, Parameters, Statement, first_word, values_for
 
 if TYPE_CHECKING:
@@ -28,6 +31,10 @@ def _widen(error: Error, outcome: Outcome) -> Error:
     return error
 
 
+def _may_be_about_sql(error: Error) -> bool:
+    return (error.sqlite_errorcode or 0) & 0xFF in (sqlite3.SQLITE_ERROR, sqlite3.SQLITE_AUTH, sqlite3.SQLITE_TOOBIG)
+
+
 def invalid_text(cause: UnicodeDecodeError, outcome: Outcome) -> Error:
     return _widen(OperationalError(f"a TEXT value is not UTF-8 ({cause}); select it with CAST(... AS BLOB)"), outcome)
 
@@ -35,7 +42,7 @@ def invalid_text(cause: UnicodeDecodeError, outcome: Outcome) -> Error:
 class Transaction:
     """The state of a transaction that its cursors need."""
 
-    has_written = is_rolled_back = False
+    has_written = holds_lock = is_rolled_back = False
     dropped_tables: tuple[DroppedTable, ...] = ()
     _remainders: weakref.WeakSet[Statement] | None = None
 
@@ -94,6 +101,7 @@ class Cursor:
                 if not isinstance(parameters, Mapping) and len(parameters):
                     raise ProgrammingError("the SQL has no statement, and so no parameters")
                 return self
+            may_begin = not statement.has_compiled and not connection._client.transaction_state()
             try:
                 if statement.verb in _WATCHED_VERBS:
                     self._watch_keys(statement)
@@ -103,6 +111,9 @@ class Cursor:
                     self._remainder = statement
                     if self._transaction:
                         self._transaction.add(self._remainder)
+            except Error as error:
+                self._prefer_error_of_sql(statement, error, may_begin)
+                raise
             finally:
                 if not self._remainder:
                     connection._put_back(statement)
@@ -113,33 +124,7 @@ class Cursor:
 
     def executemany(self, sql: str, parameters: Iterable[Parameters], /) -> Self:
         """Runs an INSERT, UPDATE, DELETE, or REPLACE for each item. After an error, earlier items keep their effect."""
-        connection = self.connection
-        with connection._lock:
-            statement = self._prepare(sql)
-            if not statement or statement.only_reads or statement.verb not in (*CHANGING_VERBS, "WITH"):
-                raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
-            total, has_run, has_committed = 0, False, False
-            try:
-                self._is_in_executemany = True
-                items = connection._iterate(parameters)
-                connection._begin_for(statement.verb)
-                for changes in self._run_each(statement, items, may_read_ahead=type(parameters) in (list, tuple)):
-                    total += changes
-                    has_run = True
-                    has_committed |= not self._transaction
-            except Error as error:
-                if has_committed:
-                    _widen(error, "committed")
-                elif has_run and connection._has_open_transaction():
-                    _widen(error, "unknown")
-                    connection._note(error, may_commit=False)
-                raise
-            finally:
-                self._is_in_executemany = False
-                connection._put_back(statement)
-            if statement.verb in CHANGING_VERBS:
-                self.rowcount = total
-        return self
+        return self._execute_many(sql, functools.partial(self._run_each, parameters))
 
     def executescript(self, script: str, /) -> Self:
         """Runs statements without parameters. As in sqlite3, this first commits, unless `autocommit` is set."""
@@ -166,6 +151,9 @@ class Cursor:
                 # The script may have begun a transaction, and written in it.
                 if connection._has_open_transaction():
                     connection._begin_for("")
+                # It may also have ended the one that had the lock.
+                if connection._transaction:
+                    connection._transaction.holds_lock = False
         return self
 
     def __iter__(self) -> Self:
@@ -227,11 +215,31 @@ class Cursor:
         connection = self.connection
         if statement := connection._statements.pop(sql, None):
             return statement
+        return Statement(connection._client, sql) if first_word(sql) else None
+
+    def _prefer_error_of_sql(self, statement: Statement, error: Error, may_have_begun: bool) -> None:
+        """sqlite3 compiles SQL before it begins a transaction, or counts values. Only an error needs that order."""
+        connection = self.connection
+        if connection._owns(error):
+            is_unclear = may_have_begun and _may_be_about_sql(error) and connection._has_open_transaction()
+        else:
+            is_unclear = isinstance(error, ProgrammingError) and error._origin is None
+        if is_unclear:
+            self._compile(statement, may_have_begun)
+
+    def _compile(self, statement: Statement, may_have_begun: bool) -> None:
+        """Raises the error of invalid SQL, and then ends the transaction that was begun for it."""
+        if statement.has_compiled:
+            return
+        connection = self.connection
+        connection._check_caller()
         try:
-            return Statement(connection._client, sql) if first_word(sql) else None
+            statement.handle.compile()
         except Error as error:
-            connection._note(error, may_commit=False)
-            raise
+            if may_have_begun and connection._owns(error):
+                connection.rollback()
+            raise error from None
+        statement.has_compiled = True
 
     def _watch_keys(self, statement: Statement) -> None:
         connection = self.connection
@@ -242,11 +250,68 @@ class Cursor:
         elif connection._transaction:
             follow_rename(connection._transaction.dropped_tables, statement.sql)
 
-    def _run_each(self, statement: Statement, items: Iterator[Parameters], may_read_ahead: bool) -> Iterator[int]:
-        """Yields the numbers of changed rows. An iterator would lose the items that were read ahead of an error."""
-        if may_read_ahead:
-            return ManyRuns(self.connection, statement, lambda row: self._start(statement, row, True)[2]).run(items)
-        return (self._start(statement, item)[2] for item in items)
+    def _insert_many(self, sql: str, parameters: Sequence[Parameters], page_size: int) -> Self:
+        """Like `executemany`, but keeps the rows of RETURNING in the order of the items, and runs pages of them."""
+        rows: list[tuple[Any, ...]] = []
+
+        def run(statement: Statement) -> Iterator[int]:
+            def run_alone(values: Parameters) -> BatchResult:
+                returned, _, changes, rowid = self._start(statement, values, True)
+                return returned, statement.handle.description(), changes, rowid
+
+            for result in run_in_pages(self.connection, statement, parameters, page_size, run_alone):
+                returned, self.description, changes, self.lastrowid = result
+                rows.extend(returned)
+                yield changes
+
+        with self.connection._lock:
+            self._execute_many(sql, run)
+            return self._show((rows, self.description, self.rowcount, self.lastrowid or 0))
+
+    def _execute_many(self, sql: str, run: Callable[[Statement], Iterator[int]]) -> Self:
+        """`run` yields the number of changed rows whenever some items have succeeded."""
+        connection = self.connection
+        with connection._lock:
+            statement = self._prepare(sql)
+            if not statement or statement.only_reads or statement.verb not in (*CHANGING_VERBS, "WITH"):
+                raise ProgrammingError("executemany() can run only INSERT, UPDATE, DELETE, or REPLACE")
+            total, has_run, has_committed = 0, False, False
+            may_begin = not connection._client.transaction_state()
+            try:
+                self._is_in_executemany = True
+                for changes in run(statement):
+                    total += changes
+                    has_run = statement.has_compiled = True
+                    has_committed = has_committed or not connection._client.transaction_state()
+            except Error as error:
+                if has_committed:
+                    _widen(error, "committed")
+                elif has_run and connection._has_open_transaction():
+                    _widen(error, "unknown")
+                    connection._note(error, may_commit=False)
+                self._prefer_error_of_sql(statement, error, may_begin)
+                raise
+            else:
+                # There may have been no item.
+                self._compile(statement, may_begin)
+            finally:
+                self._is_in_executemany = False
+                connection._put_back(statement)
+            if statement.verb in CHANGING_VERBS:
+                self.rowcount = total
+        return self
+
+    def _run_each(self, parameters: Iterable[Parameters], statement: Statement) -> Iterator[int]:
+        connection = self.connection
+        items = connection._iterate(parameters)
+        # An iterator would lose the items that were read ahead of an error.
+        if type(parameters) not in (list, tuple):
+            connection._begin_for(statement.verb)
+            return (self._start(statement, item)[2] for item in items)
+        # If BEGIN waits for the lock, the first row need not do that alone. A TEMP table needs no lock.
+        locks = operator.length_hint(items) > 1 and not connection._client.may_have_temporary()
+        connection._begin_for(statement.verb, locks=locks)
+        return ManyRuns(connection, statement, lambda row: self._start(statement, row, True)[2]).run(items)
 
     def _show(self, result: BatchResult) -> Self:
         """Makes this the cursor of a statement in a batch."""
@@ -286,6 +351,9 @@ class Cursor:
                 statement.handle.reset()
                 outcome: Outcome = "unknown" if transaction else "committed"
                 raise invalid_text(cause, "not committed" if statement.only_reads else outcome) from None
+            statement.has_compiled = True
+            if transaction and not transaction.holds_lock and statement.verb in CHANGING_VERBS:
+                transaction.holds_lock = not connection._client.may_have_temporary()
             return rows, has_more, changes, rowid
         except BaseException as error:
             with contextlib.suppress(Error):

@@ -39,7 +39,8 @@ def scan(sql: str, /) -> tuple[bool, str]:
     """Returns whether the SQL is one query that only reads, and the text after its first statement."""
 
 class Statement:
-    def parameter_names(self) -> tuple[str | None, ...]: ...
+    def compile(self) -> None:
+        """Lets the leader check the SQL."""
     def start(self, values: tuple[object, ...], takes_lock: bool | None, /) -> _Part:
         """Unless `takes_lock` is None, this first begins a transaction if none is open."""
     def fetch(self) -> _Part:
@@ -56,16 +57,18 @@ class Client:
     ) -> Client: ...
     def set_timeout(self, milliseconds: int, /) -> None: ...
     def set_tls(self, certificate: bytes, key: bytes, ca: bytes, server_name: str | None, /) -> None: ...
-    def prepare(self, sql: str, /) -> Statement: ...
+    def new_statement(self, sql: str, parameter_count: int, /) -> Statement:
+        """Sends no request."""
     def run_script(self, sql: str, /) -> None: ...
     def run_batch(self, statements: list[bytes], /) -> list[BatchResult]: ...
     def can_batch_rows(self) -> bool:
-        """Returns whether a transaction is open, on a leader with FEATURE_TRANSPARENT_BATCHES."""
+        """Returns whether the client is connected to a leader with FEATURE_TRANSPARENT_BATCHES."""
     def run_rows(self, statements: list[bytes], /) -> int | Error | None:
         """Runs a batch in which each statement has the time of a call, and returns the sum of their changes.
 
-        Returns None, and runs nothing, unless can_batch_rows(). Returns the batch's own error, because one that is
-        raised may come from a signal handler. A failure that is "not committed" restores the counts.
+        Returns None, and runs nothing, unless a transaction is open and can_batch_rows(). Returns the batch's own
+        error, because one that is raised may come from a signal handler. A failure that is "not committed" restores the
+        counts.
         """
     def begin(self, takes_lock: bool, /) -> None: ...
     def commit(self) -> None: ...
@@ -82,6 +85,11 @@ class Client:
     def was_signaled(self) -> bool:
         """Returns whether a signal handler has stopped a call of the current transact()."""
     def transaction_state(self) -> int: ...
+    def has_begun_with_lock(self) -> bool: ...
+    def may_have_temporary(self) -> bool:
+        """Returns False if the session is open and has no TEMP object, so that each write takes the write lock."""
+    def round_trip(self) -> float:
+        """Returns the seconds of the shortest round trip to the leader, or 0 without a connection."""
     def interrupt(self) -> None: ...
     def close(self) -> None: ...
     def abandon(self) -> None:

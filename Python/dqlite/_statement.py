@@ -1,4 +1,4 @@
-"""Prepared statements, and their parameters."""
+"""Statements, and their parameters."""
 
 from collections.abc import Mapping
 from itertools import repeat
@@ -10,6 +10,7 @@ from ._errors import ProgrammingError
 
 # As in sqlite3, these begin a transaction, and have a rowcount. A statement that begins with WITH does neither.
 CHANGING_VERBS = frozenset(["INSERT", "UPDATE", "DELETE", "REPLACE"])
+_FIRST_PACE = 100
 _PROTOCOLS = repeat(PrepareProtocol)
 
 
@@ -42,15 +43,19 @@ def scan_one(sql: str) -> bool:
 
 
 class Statement:
-    """One statement. Creating it takes a round trip."""
+    """One statement. Creating it sends no request."""
 
-    __slots__ = "__weakref__", "handle", "names", "only_reads", "sql", "verb"
+    __slots__ = "__weakref__", "handle", "has_compiled", "names", "only_reads", "pace", "sql", "verb"
 
     def __init__(self, client: _library.Client, sql: str) -> None:
         self.only_reads = scan_one(sql)
         self.sql, self.verb = sql, first_word(sql)
-        self.handle = client.prepare(sql)
-        self.names = self.handle.parameter_names()
+        self.names = _library.find_parameters(sql)
+        self.handle = client.new_statement(sql, len(self.names))
+        # Whether a node has accepted the SQL.
+        self.has_compiled = False
+        # The number of rows for the next batch of executemany().
+        self.pace = _FIRST_PACE
 
 
 def values_for(names: tuple[str | None, ...], parameters: Any) -> tuple[object, ...]:

@@ -32,6 +32,7 @@ class State(NamedTuple):
     in_transaction: bool = False
     has_written: bool = False
     has_only_read: bool = False
+    is_in_function: bool = False
 
 
 class _Stop(BaseException):
@@ -54,8 +55,11 @@ class Worker:
         self.connection = connection
         # Only calls change the state, so that after the last one is current.
         self.state = State()
-        self._process = os.getpid()
         self._is_stopping = False
+        self._start()
+
+    def _start(self) -> None:
+        self._process = os.getpid()
         self._calls = queue.SimpleQueue[tuple[Callable[[], object] | Return, _Reply | None]]()
         self._reply: _Reply | None = None
         self._thread = threading.Thread(target=self._run, name="dqlite", daemon=True)
@@ -63,15 +67,15 @@ class Worker:
 
     @property
     def is_stopped(self) -> bool:
-        """True after `stop`, and in the child of a fork(), which lacks the thread."""
-        return self._is_stopping or self._process != os.getpid()
+        """True after `stop`, and in the child of a fork() during a call, which cannot go on without its thread."""
+        is_busy = self._reply is not None or self.state.is_in_function
+        return self._is_stopping or (is_busy and self._process != os.getpid())
 
     async def call(self, function: Callable[[], object] | Return) -> Any:
         """Returns the function's result. A cancellation stops the worker, because no caller knows its state then."""
         if self.is_stopped:
             raise _closed()
-        reply = asyncio.get_running_loop().create_future()
-        self._calls.put((function, reply))
+        reply = self._put(function)
         try:
             result, error = await reply
         except BaseException:
@@ -98,9 +102,15 @@ class Worker:
         """Like `stop`, but waits until the connection is closed."""
         if not self.is_stopped:
             self._is_stopping = True
-            reply = asyncio.get_running_loop().create_future()
-            self._calls.put((Return(None), reply))
-            await reply
+            await self._put(Return(None))
+
+    def _put(self, function: Callable[[], object] | Return) -> _Reply:
+        # The child of a fork() lacks the thread.
+        if self._process != os.getpid():
+            self._start()
+        reply: _Reply = asyncio.get_running_loop().create_future()
+        self._calls.put((function, reply))
+        return reply
 
     def _keep_interrupting(self, loop: asyncio.AbstractEventLoop) -> None:
         if self._thread.is_alive() and not loop.is_closed():
@@ -141,7 +151,9 @@ class Worker:
         if connection._is_closed:
             self.state = State()
         else:
-            self.state = State(connection.in_transaction, connection._has_written, connection._has_only_read)
+            self.state = State(
+                connection.in_transaction, connection._has_written, connection._has_only_read,
+                connection._is_in_function)
         reply, self._reply = self._reply, None
         if reply is not None:
             # The loop may be closed.

@@ -20,7 +20,6 @@ from sqlalchemy.pool import PoolProxiedConnection
 
 import dqlite
 
-from ._inserts import join_inserts
 from ._statement import first_word, only_reads
 
 __all__ = ["Dialect", "read", "write"]
@@ -58,13 +57,15 @@ def _needs_savepoints(connection: Connection) -> bool:
 
 
 def _lock_if_needed(connection: dqlite.Connection, sql: str, context: Any) -> None:
-    """Begins the transaction of READ COMMITTED, whose earlier queries have each seen the newest commit."""
-    if _levels.get(connection) != "READ COMMITTED" or _is_autocommit(connection) or connection.in_transaction:
+    """Takes the write lock for with_for_update(), and begins the transaction of READ COMMITTED."""
+    if _is_autocommit(connection):
         return
-    verb = first_word(sql)
-    is_for_update = getattr(getattr(context, "compiled", None), "is_for_update", False)
-    if is_for_update or verb in _LOCKING_VERBS or (verb == "WITH" and not only_reads(sql)):
-        connection.execute("BEGIN IMMEDIATE")
+    locks = getattr(getattr(context, "compiled", None), "is_for_update", False)
+    if not locks and _levels.get(connection) == "READ COMMITTED" and not connection.in_transaction:
+        verb = first_word(sql)
+        locks = verb in _LOCKING_VERBS or (verb == "WITH" and not only_reads(sql))
+    if locks:
+        _call(connection, connection._take_lock)
 
 
 def _call(connection: dqlite.Connection, method: Callable[..., object], *arguments: object) -> None:
@@ -121,6 +122,9 @@ class Dialect(SQLiteDialect):
     statement_compiler = _Compiler
     supports_statement_cache = True
     returns_native_bytes = True
+    # The RETURNING of an INSERT with many rows has no defined order, but a batch returns the rows of each statement.
+    use_insertmanyvalues = False
+    insert_executemany_returning = insert_executemany_returning_sort_by_parameter_order = True
     _url_level: IsolationLevel | None = None
 
     @classmethod
@@ -172,8 +176,8 @@ class Dialect(SQLiteDialect):
         return list(_LEVELS)
 
     def get_isolation_level(self, dbapi_connection: Any) -> IsolationLevel:
-        level = _levels.get(_unwrap(dbapi_connection), "SERIALIZABLE")
-        return "SERIALIZABLE" if level == "AUTOCOMMIT" else level
+        levels = _levels.get(_unwrap(dbapi_connection)), self._url_level
+        return next((level for level in levels if level and level != "AUTOCOMMIT"), "SERIALIZABLE")
 
     def get_default_isolation_level(self, dbapi_conn: Any) -> IsolationLevel:
         # A connection returns to this level with each return to the pool.
@@ -198,16 +202,14 @@ class Dialect(SQLiteDialect):
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         _lock_if_needed(cursor.connection, statement, context)
-        _call(cursor.connection, cursor.executemany, statement, parameters)
+        if context is not None and context.isinsert and context.compiled.effective_returning:
+            page_size = context.execution_options.get("insertmanyvalues_page_size", self.insertmanyvalues_page_size)
+            _call(cursor.connection, cursor._insert_many, statement, parameters, page_size)
+        else:
+            _call(cursor.connection, cursor.executemany, statement, parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, (), context)
-
-    def _deliver_insertmanyvalues_batches(self, *arguments: Any) -> Iterator[Any]:
-        # The first arguments depend on the version of SQLAlchemy.
-        *_, cursor, _, _, _, context = arguments
-        singles = super()._deliver_insertmanyvalues_batches(*arguments)  # type: ignore[no-untyped-call]
-        return join_inserts(singles, cursor, context)
 
     # Between transactions, a connection has the default mode of sqlite3, which event listeners and pings expect.
 

@@ -21,6 +21,7 @@ from sqlalchemy.util import await_only, greenlet_spawn
 import dqlite
 
 from . import sqlalchemy as blocking
+from ._awaitable import AwaitableConnection
 from ._worker import HAS_BEGUN, Return, Worker
 
 __all__ = ["Dialect", "read", "write"]
@@ -34,8 +35,7 @@ class _Connection:
 
     # Reading these never waits.
     _PLAIN = frozenset(["autocommit", "isolation_level", "timeout", "_call_limit", "_owns"])
-    _METHODS = frozenset(
-        ["commit", "rollback", "reset_session", "_can_batch_rows", "_suspend_keys_for", "_resume_keys"])
+    _METHODS = frozenset(["commit", "rollback", "reset_session", "_take_lock", "_suspend_keys_for", "_resume_keys"])
     _worker: Worker
 
     def __init__(self, connection: dqlite.Connection) -> None:
@@ -54,6 +54,13 @@ class _Connection:
 
     def _call(self, function: Callable[..., T], *arguments: object) -> T:
         return cast(T, await_only(self._worker.call(functools.partial(function, *arguments))))
+
+    @property
+    def driver_connection(self) -> AwaitableConnection:
+        return AwaitableConnection(self._worker)
+
+    def run_async(self, function: Callable[[AwaitableConnection], Awaitable[T]]) -> T:
+        return await_only(function(self.driver_connection))
 
     @property
     def in_transaction(self) -> bool:
@@ -134,10 +141,6 @@ class _Cursor:
     def rowcount(self) -> int:
         return self._cursor.rowcount
 
-    @rowcount.setter
-    def rowcount(self, count: int) -> None:
-        self._cursor.rowcount = count
-
     @property
     def lastrowid(self) -> int | None:
         return self._cursor.lastrowid
@@ -147,6 +150,15 @@ class _Cursor:
 
     def executemany(self, sql: str, parameters: Any) -> _Cursor:
         return self._run(self._cursor.executemany, sql, parameters)
+
+    def _insert_many(self, sql: str, parameters: Any, page_size: int) -> _Cursor:
+        return self._run(functools.partial(self._cursor._insert_many, page_size=page_size), sql, parameters)
+
+    def __enter__(self) -> _Cursor:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self.fetchone, None)
@@ -207,6 +219,9 @@ class Dialect(blocking.Dialect):
 
     def connect(self, *arguments: Any, **options: Any) -> Any:
         return _Connection(dqlite.connect(*arguments, **options))
+
+    def get_driver_connection(self, connection: Any) -> Any:
+        return connection.driver_connection
 
     def do_terminate(self, dbapi_connection: Any) -> None:
         dbapi_connection.terminate()

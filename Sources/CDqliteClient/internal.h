@@ -668,6 +668,8 @@ struct dqlite_client_stmt {
     dqlite_client_stmt *next_reader;
 };
 
+// Creates a statement with so many parameters, and sends no request.
+int dqlc_statement_new(dqlite_client *client, const char *sql, size_t count, dqlite_client_stmt **result);
 // Fails unless all parameters are set.
 int dqlc_check_parameters(const dqlite_client_stmt *stmt, struct dqlc_error *error);
 // Ends the call unless a part of a result consists of whole rows with known types.

@@ -100,25 +100,28 @@ int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_
     int status = dqlc_enter(client);
     if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.has_pragma, &count);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
-    if (status != DQLITE_CLIENT_OK) return status;
+    return status == DQLITE_CLIENT_OK ? dqlc_statement_new(client, sql, (size_t)count, result) : status;
+}
+
+int dqlc_statement_new(dqlite_client *client, const char *sql, size_t count, dqlite_client_stmt **result) {
     dqlite_client_stmt *stmt = calloc(1, sizeof *stmt);
     if (!stmt) return dqlc_fail_memory(&client->error);
     stmt->client = client;
     client->references++;
     stmt->sql = strdup(sql);
-    stmt->traits = traits;
+    stmt->traits = dqlc_sql_scan(sql);
     // For a size of 0, calloc may return NULL.
-    stmt->values = calloc((size_t)count + 1, sizeof *stmt->values);
-    stmt->parameters = calloc((size_t)count + 1, sizeof *stmt->parameters);
-    stmt->names = calloc((size_t)count + 1, sizeof *stmt->names);
+    stmt->values = calloc(count + 1, sizeof *stmt->values);
+    stmt->parameters = calloc(count + 1, sizeof *stmt->parameters);
+    stmt->names = calloc(count + 1, sizeof *stmt->names);
     bool has_memory = stmt->sql && stmt->values && stmt->parameters && stmt->names;
-    if (has_memory) stmt->parameter_count = (size_t)count;
+    if (has_memory) stmt->parameter_count = count;
     if (!has_memory || dqlc_sql_name_parameters(sql, stmt->names, stmt->parameter_count) < 0) {
         dqlite_client_finalize(stmt);
         return dqlc_fail_memory(&client->error);
     }
     *result = stmt;
-    return status;
+    return DQLITE_CLIENT_OK;
 }
 
 static void unbind(dqlite_client_stmt *stmt, size_t index) {

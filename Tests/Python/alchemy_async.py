@@ -5,9 +5,12 @@ import contextlib
 import contextvars
 import gc
 import itertools
+import os
 import random
 import threading
+import traceback
 import unittest
+import warnings
 
 import alchemy_dialect
 from alchemy_dialect import LARGE, Base, Note, set_lasting_state, set_pragma
@@ -141,6 +144,59 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             await write(engine, function, repeatable=True)
             self.assertEqual((runs, self.stored()), ([0, 0], list("abc")))
             self.other.execute("DELETE FROM note")
+
+    async def test_concurrent_queries_can_each_ask_for_the_lock(self):
+        for level in "SERIALIZABLE", "READ COMMITTED":
+            async with self.create(isolation_level=level).connect() as connection:
+                query = select(func.count(Note.id)).with_for_update()
+                self.assertEqual(await asyncio.gather(*(connection.scalar(query) for _ in range(4))), [0] * 4)
+
+    async def test_the_driver_connection_is_awaitable(self):
+        def listener(raw, _):
+            raw.run_async(lambda driver: driver.execute("PRAGMA foreign_keys = OFF"))
+            with raw.cursor() as cursor:
+                self.assertEqual(cursor.execute("PRAGMA foreign_keys").fetchall(), [(0,)])
+
+        def append(snapshot, writes):
+            (last,) = snapshot.execute("SELECT max(body) FROM note").fetchone()
+            writes.add(f"{insert} RETURNING body", [last + "!"])
+            return last
+
+        insert, batch = "INSERT INTO note (body) VALUES (?)", dqlite.Batch()
+        batch.add(f"{insert} RETURNING id", ["d"])
+        async with self.create(listener).connect() as connection:
+            driver = (await connection.get_raw_connection()).driver_connection
+            await driver.executescript("INSERT INTO note (body) VALUES ('a')")
+            for end in driver.rollback, driver.commit:
+                self.assertEqual((await driver.executemany(insert, ["b", "c"])).rowcount, 2)
+                self.assertTrue(driver.in_transaction)
+                await end()
+            self.assertEqual([await cursor.fetchone() for cursor in await driver.executebatch(batch)], [(4,)])
+            last, (cursor,) = await driver.optimistic(append, repeatable=True)
+            self.assertEqual((last, await cursor.fetchall()), ("d", [("d!",)]))
+            self.assertEqual([row async for row in await driver.execute("SELECT count(*) FROM note")], [(5,)])
+        self.assertEqual(self.stored(), ["a", "b", "c", "d", "d!"])
+
+    async def test_a_pooled_connection_works_in_the_child_of_a_fork(self):
+        async def insert(body):
+            async with self.engine.begin() as connection:
+                await add(connection, body)
+
+        def fork():
+            with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+                if child := os.fork():
+                    return os.waitpid(child, 0)[1]
+            try:
+                asyncio.run(insert("child"))
+                os._exit(0)
+            except BaseException:
+                traceback.print_exc()
+                os._exit(1)
+
+        # On another thread, the child inherits no running event loop.
+        self.assertEqual(await asyncio.to_thread(fork), 0)
+        await insert("parent")
+        self.assertEqual(self.stored(), ["child", "parent"])
 
     async def test_a_stream_fetches_only_what_it_needs(self):
         async with self.engine.connect() as connection:

@@ -115,6 +115,21 @@ class Transactions(WithNode):
         read(self.engine, query)
         self.expect("0", "1")
 
+    def test_each_kind_of_first_write_survives_an_unrelated_commit(self):
+        for write_first in [
+            lambda session: add(session, "a"),
+            lambda session: session.add_all([Note(body="a"), Note(body="b")]),
+            lambda session: session.add_all([Note(id=8, body="a"), Note(id=9, body="b")]),
+            lambda session: session.get(Note, 7, with_for_update=True) or add(session, "a"),
+        ]:
+            with Session(self.engine) as session:
+                self.assertIsNone(session.get(Note, 7))
+                self.other.execute("INSERT INTO note VALUES (1, 'other', NULL)")
+                write_first(session)
+                session.commit()
+            self.assertEqual(self.other.execute("DELETE FROM note WHERE body IN ('a', 'other')").rowcount, 2)
+            self.other.execute("DELETE FROM note")
+
     def test_savepoints_and_ddl_roll_back(self):
         with self.engine.connect() as connection:
             with connection.begin_nested():
@@ -235,6 +250,27 @@ class ReadCommitted(WithNode):
                 self.assertEqual(self.is_locked(), locks, call)
         self.expect("a")
 
+    def test_with_for_update_takes_the_lock_at_each_level(self):
+        self.other.execute("INSERT INTO note VALUES (1, 'a', NULL)")
+        for level, has_read in itertools.product(["SERIALIZABLE", "READ COMMITTED", "READ UNCOMMITTED"], [False, True]):
+            with self.subTest(level=level, has_read=has_read), Session(self.create(isolation_level=level)) as session:
+                counts = "SELECT changes(), total_changes(), last_insert_rowid()"
+                before = session.execute(text(counts)).one() if has_read else (0, 0, 0)
+                self.assertFalse(self.is_locked())
+                for _ in range(2):
+                    session.get(Note, 1, with_for_update=True)
+                    self.assertTrue(self.is_locked())
+                self.assertEqual(session.execute(text(counts)).one(), before)
+                session.commit()
+                self.assertFalse(self.is_locked())
+
+    def test_with_for_update_returns_no_outdated_row(self):
+        self.other.execute("INSERT INTO note VALUES (1, 'a', NULL)")
+        with Session(self.serializable) as session:
+            session.get(Note, 1)
+            self.other.execute("UPDATE note SET body = 'b'")
+            self.assertRaisesRegex(exc.OperationalError, "locked", session.get, Note, 1, with_for_update=True)
+
     def test_a_write_that_gets_no_lock_begins_nothing(self):
         self.other.execute("BEGIN IMMEDIATE")
         with self.create(connect_args={"timeout": 0}).connect() as connection:
@@ -270,6 +306,8 @@ class ReadCommitted(WithNode):
         self.assertEqual(level_after(self.engine, "AUTOCOMMIT"), ("READ COMMITTED", True))
         self.assertEqual(level_after(self.serializable, "READ COMMITTED"), ("SERIALIZABLE", True))
         self.assertEqual(level_after(self.create(isolation_level="SERIALIZABLE"), "AUTOCOMMIT"), ("SERIALIZABLE", True))
+        with self.create(isolation_level="AUTOCOMMIT").connect() as connection:
+            self.assertEqual(connection.default_isolation_level, "READ COMMITTED")
         self.url = self.url.replace("READ+COMMITTED", "autocommit")
         self.assertFalse(level_after(self.create(), "SERIALIZABLE")[1])
         self.url = self.url.replace("autocommit", "SNAPSHOT")

@@ -5,11 +5,13 @@ import itertools
 import sqlite3
 import threading
 import unittest
+from collections.abc import Callable
 from typing import Any
 
 import alchemy_dialect
 from local_nodes import wait_until
-from sqlalchemy import Engine, column, create_engine, event, exc, func, insert, select, text
+from round_trips import round_trips
+from sqlalchemy import Engine, column, create_engine, event, exc, func, insert, select
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
@@ -79,16 +81,36 @@ class Inserts(unittest.TestCase):
         self.assertEqual([item.id for item in items], [stored[item.name] for item in items])
         return count
 
-    def test_many_objects_take_three_statements(self) -> None:
-        for schema, level in [
-            (PLAIN, "SERIALIZABLE"), (PLAIN, "READ COMMITTED"),
-            ("CREATE TABLE Item (ID integer PRIMARY KEY AUTOINCREMENT, name)", "SERIALIZABLE"),
-            (f"CREATE TABLE item (id INTEGER {RANDOM}, name, PRIMARY KEY (id DESC))", "SERIALIZABLE"),
-            (f"{PLAIN} INSERT INTO item VALUES (-700, 'negative')", "SERIALIZABLE"),
-        ]:
-            with self.subTest(schema), Session(self.start(schema, isolation_level=level)) as session:
-                self.assertEqual(self.flush(session, new_items(1500)), 3)
-        self.assertEqual(write(self.start(), lambda session: self.flush(session, new_items(1500))), 3)
+    def test_many_objects_get_their_ids_from_one_call(self) -> None:
+        for schema in PLAIN, "CREATE TABLE Item (ID integer PRIMARY KEY AUTOINCREMENT, name)", *UNORDERED:
+            with self.subTest(schema), Session(self.start(schema)) as session:
+                self.assertEqual(self.flush(session, new_items(20)), 1)
+        self.assertEqual(write(self.start(), lambda session: self.flush(session, new_items(1500))), 1)
+
+    def count_round_trips(self, engine: Engine, work: Callable[[Session], object]) -> int:
+        """Returns those of a Session with its commit, on the only connection of the pool."""
+        with engine.connect() as connection:
+            raw = connection.connection.dbapi_connection
+        with round_trips(self.link, raw.execute) as requests, Session(engine) as session:
+            work(session)
+            session.commit()
+        return len(requests)
+
+    def test_a_ping_a_flush_and_the_commit_take_four_round_trips(self) -> None:
+        for level, count in itertools.product(["SERIALIZABLE", "READ COMMITTED"], [1, 5, 9, 50]):
+            engine = self.start(isolation_level=level, pool_pre_ping=True)
+            with_ids = [Item(id=-number, name=f"-{number}") for number in range(count)]
+            for items in new_items(count), with_ids:
+                self.assertEqual(self.count_round_trips(engine, lambda session, own=items: session.add_all(own)), 4)
+
+    def test_a_request_with_new_statements_takes_seven_round_trips(self) -> None:
+        def request(session: Session) -> None:
+            session.get_one(Item, 1)
+            session.scalars(select(Item).where(Item.id.in_([1, 2, 3]))).all()
+            session.add(Item(name=str(session.scalar(select(func.count(Item.id))))))
+
+        engine = self.start(f"{PLAIN} INSERT INTO item VALUES (1, 'a')", pool_pre_ping=True)
+        self.assertEqual(self.count_round_trips(engine, request), 7)
 
     def test_the_rowcount_has_all_rows(self) -> None:
         with self.start().begin() as connection:
@@ -106,13 +128,8 @@ class Inserts(unittest.TestCase):
             finally:
                 await engine.dispose()
 
-        for schema, count, expected in (PLAIN, 1500, 3), (UNORDERED[1], 20, 21):
-            self.assertEqual(asyncio.run(run(schema, count)), expected)
-
-    def test_other_tables_get_their_rows_one_by_one(self) -> None:
-        for schema, count in itertools.product(UNORDERED, (3, 20)):
-            with self.subTest(schema), Session(self.start(schema)) as session:
-                self.assertGreaterEqual(self.flush(session, new_items(count)), count)
+        for schema, count in (PLAIN, 1500), (UNORDERED[1], 20):
+            self.assertEqual(asyncio.run(run(schema, count)), 1)
 
     def test_explicit_ids_can_be_mixed_in(self) -> None:
         items = new_items(60)
@@ -151,18 +168,27 @@ class Inserts(unittest.TestCase):
             self.assertEqual(*results, f"{schema} {statement}")
 
     def test_large_values_and_a_page_size_split_the_rows(self) -> None:
-        with Session(self.start()) as session:
-            items = [Item(name=f"{number}{'x' * 300_000}") for number in range(10)]
-            self.assertEqual(self.flush(session, items), 2 + 3)
-        with Session(self.start(insertmanyvalues_page_size=10)) as session:
-            self.assertEqual(self.flush(session, new_items(41)), 2 + 4)
+        large = [Item(name=f"{number}{'x' * 300_000}") for number in range(10)]
+        for options, items, pages in ({}, large, 4), ({"insertmanyvalues_page_size": 10}, new_items(41), 5):
+            engine = self.start(**options)
+            self.assertEqual(self.count_round_trips(engine, lambda session, own=items: session.add_all(own)), pages + 2)
 
-    def test_autocommit_keeps_the_rows_before_an_error(self) -> None:
-        with self.start(isolation_level="AUTOCOMMIT").connect() as connection:
-            statement = insert(Item).returning(Item.id, sort_by_parameter_order=True)
-            with self.assertRaises(exc.IntegrityError):
-                connection.execute(statement, [{"name": str(number % 17)} for number in range(30)])
-            self.assertEqual(connection.scalar(select(func.count(Item.id))), 17)
+    def test_returned_rows_can_exceed_the_limit_of_a_batch(self) -> None:
+        with self.start().begin() as connection:
+            statement = insert(Item).returning(Item.id, func.zeroblob(3_000_000))
+            result = connection.execute(statement, [{"name": str(number)} for number in range(6)])
+            self.assertEqual([(id, len(blob)) for id, blob in result], [(id, 3_000_000) for id in range(1, 7)])
+
+    def test_a_page_has_all_its_rows_or_none(self) -> None:
+        statement, rows = insert(Item).returning(Item.id), [{"name": str(number % 17)} for number in range(30)]
+        for level in "SERIALIZABLE", "READ COMMITTED", "AUTOCOMMIT":
+            for size, kept, outcome in (1000, 0, "not committed"), (10, 10, "unknown"):
+                with self.start(isolation_level=level, insertmanyvalues_page_size=size).connect() as connection:
+                    with self.assertRaises(exc.IntegrityError) as caught:
+                        connection.execute(statement, rows)
+                    self.assertEqual(connection.scalar(select(func.count(Item.id))), kept)
+                    is_committed = kept and level == "AUTOCOMMIT"
+                    self.assertEqual(caught.exception.orig.outcome, "committed" if is_committed else outcome)
 
     def test_a_flush_waits_for_the_write_lock(self) -> None:
         def commit() -> None:
@@ -185,16 +211,3 @@ class Inserts(unittest.TestCase):
             session.commit()
             self.link.cut()
             self.assertEqual(connection.scalar(select(func.count(Item.id))), 20)
-
-    def test_unexpected_ids_fail_and_leave_no_rows(self) -> None:
-        def spoil(connection: Any, cursor: Any, statement: str, *_: object) -> None:
-            if "), (" in statement:
-                cursor.connection.execute(f"INSERT INTO item VALUES ({LARGEST}, 'largest')")
-
-        engine = self.start()
-        event.listen(engine, "before_cursor_execute", spoil)
-        with engine.begin() as connection:
-            statement = insert(Item).returning(Item.id, sort_by_parameter_order=True)
-            with self.assertRaisesRegex(exc.InvalidRequestError, "consecutive IDs"):
-                connection.execute(statement, [{"name": str(number)} for number in range(20)])
-            self.assertEqual(connection.scalars(text("SELECT name FROM item ORDER BY id")).all(), ["0", "largest"])

@@ -14,8 +14,10 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "Tests/Harnesses/Support"))
 from link import Link  # noqa: E402
 from local_nodes import local_nodes, wait_until  # noqa: E402
+from round_trips import round_trips  # noqa: E402
 
-__all__ = ["ENDLESS", "IS_FULL_SIZE", "PATIENCE", "PROGRAM", "ROOT", "NodeTest", "local_nodes", "wait_until"]
+__all__ = [
+    "ENDLESS", "IS_FULL_SIZE", "PATIENCE", "PROGRAM", "ROOT", "NodeTest", "local_nodes", "round_trips", "wait_until"]
 
 PROGRAM = os.path.abspath(os.environ["DQLITE"])
 IS_FULL_SIZE = os.environ.get("FULL_SIZE") == "yes"

@@ -13,6 +13,7 @@ from unittest import mock
 
 import dqlite
 from dqlite._many import ManyRuns
+from dqlite._statement import Statement
 from support import IS_FULL_SIZE, PROGRAM, ROOT, NodeTest, local_nodes
 
 SCHEMA = """
@@ -174,19 +175,27 @@ class Limits(NodeTest):
         # A search would last for the time of all rows, even if no node responds.
         self.assertEqual(len(self.link.requests), links)
 
-    def test_slow_rows_make_short_batches(self):
-        """Otherwise, a signal's handler would run during a batch, and its exception would cost the transaction."""
+    def test_a_statement_keeps_its_pace(self):
+        """In a long batch, a signal's handler would run too early, and its exception would cost the transaction."""
         def run_rows(rows):
             sizes.append(len(rows))
-            clock[0] += 0.01 * len(rows)
+            clock[0] += round_trip + seconds * len(rows)
             return len(rows)
 
-        sizes, clock = [], [0]
-        connection = mock.Mock(_is_interrupted=False, _client=mock.Mock(run_rows=run_rows))
-        runs = ManyRuns(connection, mock.Mock(sql=INSERT, names=(None,)), lambda row: run_rows([row]))
-        with mock.patch("time.monotonic", lambda: clock[0]):
-            self.assertEqual(sum(runs.run([[1]] * 3000)), 3000)
-        self.assertTrue(5 <= max(sizes) <= 20, sizes)
+        def run(count):
+            sizes.clear()
+            with mock.patch("time.monotonic", lambda: clock[0]):
+                runs = ManyRuns(connection, statement, lambda row: run_rows([row]))
+                self.assertEqual(sum(runs.run(iter([[1]] * count))), count)
+            return sizes.copy()
+
+        for round_trip, seconds, smallest, largest in (0, 0.01, 5, 20), (0.3, 0.0001, 1000, 4000):  # noqa: B007
+            sizes, clock, statement = [], [0], Statement(self.connect()._client, INSERT)
+            client = mock.Mock(run_rows=run_rows, round_trip=mock.Mock(return_value=round_trip))
+            connection = mock.Mock(_is_interrupted=False, _client=client)
+            run(3000)
+            run(2)
+            self.assertTrue(smallest <= run(5000)[0] <= largest, sizes)
 
     def test_the_import_of_the_manual_survives_a_failover_before_each_request(self):
         (code,) = re.findall(r"^```python\n(import csv\n.*?)^```$", (ROOT / "docs/python.md").read_text(), re.M | re.S)
@@ -202,4 +211,4 @@ class Limits(NodeTest):
                 connection.executescript("DELETE FROM account")
                 if not cuts:
                     break
-        self.assertGreater(number, 6)
+        self.assertGreaterEqual(number, 5)

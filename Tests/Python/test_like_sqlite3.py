@@ -117,6 +117,24 @@ class LikeSQLite3(NodeTest):
             "\"SELECT CAST(x'ff' AS TEXT)\"",
         ])
 
+    def test_the_client_counts_parameters(self):
+        self.compare(f"k.execute({sql!r}, range({count}))" for count in range(7) for sql in [
+            "SELECT ?5, ?2, ?", "SELECT :a, ?1, @a, :a, $b::c(?), ?", "SELECT '?', \"?\" /* ? */ -- ?\n, ? AS [?]",
+            "SELECT ?0", "SELECT ?99999999999999999999999", "SELECT :", "SELECT %s", "SELECT ?003, ?",
+        ])
+
+    def test_invalid_sql_begins_no_transaction(self):
+        calls = [
+            f"k.{call}" for sql in ["INSERT INTO missing VALUES (?)", "INSERT INTO tag VALUES (json(?))"] for call in [
+                f"execute({sql!r}, ['{{'])", f"execute({sql!r}, [])", f"executemany({sql!r}, [])",
+                f"executemany({sql!r}, [['{{'], ['{{']])", f"executemany({sql!r}, iter([['{{']]))",
+            ]]
+        for level in "", "IMMEDIATE":
+            self.use_new_database()
+            each_alone = [step for call in calls for step in (call, "c.rollback()")]
+            self.compare([*each_alone, "k.execute('INSERT INTO tag VALUES (1)')", *calls],
+                         isolation_level=level, cached_statements=0)
+
     def test_adapters(self):
         class Point:
             pass

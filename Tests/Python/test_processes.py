@@ -53,7 +53,7 @@ class Processes(NodeTest):
                 lambda: connection.read(lambda c: c.execute(ENDLESS)),
                 lambda: connection.write(lambda c: c.execute(INSERT, [1]).execute(ENDLESS)),
             ]:
-                self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGINT))
+                self.when_sent(ENDLESS, 1, lambda: os.kill(os.getpid(), signal.SIGINT))
                 with self.assertRaises(type(error)) as caught:
                     call()
                 self.assertIs(caught.exception, error)
@@ -166,7 +166,7 @@ class Processes(NodeTest):
         self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
         connection = self.connect_with_table()
         connection.execute(INSERT, [1])
-        self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGUSR1))
+        self.when_sent(ENDLESS, 1, lambda: os.kill(os.getpid(), signal.SIGUSR1))
         self.assertRaisesRegex(dqlite.OperationalError, "interrupted", connection.execute, ENDLESS)
         connection.commit()
         self.assertEqual(self.stored(), [1])
@@ -179,7 +179,7 @@ class Processes(NodeTest):
         other.execute("CREATE TEMP TABLE own (x NOT NULL)")
         self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, handler))
         connection.execute(INSERT, [1])
-        self.when_sent(ENDLESS, 2, lambda: os.kill(os.getpid(), signal.SIGUSR1))
+        self.when_sent(ENDLESS, 1, lambda: os.kill(os.getpid(), signal.SIGUSR1))
         self.assertRaises(dqlite.IntegrityError, connection.execute, f"INSERT INTO t {ENDLESS}")
         self.assertRaises(dqlite.OperationalError, connection.execute, INSERT, [2])
 
@@ -197,7 +197,7 @@ class Processes(NodeTest):
 
     def test_another_thread_interrupts_a_write(self):
         connection = self.connect_with_table()
-        self.when_sent(ENDLESS, 2, connection.interrupt)
+        self.when_sent(ENDLESS, 1, connection.interrupt)
         with self.assertRaisesRegex(dqlite.OperationalError, "interrupted") as caught:
             connection.write(lambda c: c.execute(INSERT, [1]).execute(ENDLESS))
         self.assertEqual(caught.exception.outcome, "not committed")
@@ -253,7 +253,7 @@ class Processes(NodeTest):
             first, second = (dqlite.connect({self.link.address!r}, "exit", timeout={PATIENCE}) for _ in range(2))
             threading.Thread(target=second.execute, args=[{ENDLESS!r}], daemon=True).start()
             input()"""
-        command, goal = [sys.executable, "-c", program], self.sent(ENDLESS) + 2
+        command, goal = [sys.executable, "-c", program], self.sent(ENDLESS) + 1
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
             wait_until(lambda: self.sent(ENDLESS) >= goal)
             self.assertEqual((process.communicate(b"\n", PATIENCE)[0], process.returncode), (b"[(1,)]\n", 0))

@@ -408,11 +408,11 @@ class Sessions(NodeTest):
         del connection
         self.assertEqual(self.stored(), [])
 
-    def test_a_statement_is_prepared_once(self):
+    def test_the_cache_keeps_the_statements_that_were_used_last(self):
         connection = self.connect(cached_statements=2)
-        for sql in "SELECT 'one'", "SELECT 'two'", "SELECT 'one'", "SELECT 'three'", "SELECT 'one'", "SELECT 'two'":
+        for sql in "SELECT 1", "SELECT 2", "SELECT 1", "SELECT 3":
             connection.execute(sql)
-        self.assertEqual((self.sent("SELECT 'one'"), self.sent("SELECT 'two'")), (1 + 3, 2 + 2))
+        self.assertEqual(list(connection._statements), ["SELECT 1", "SELECT 3"])
 
     def test_autocommit(self):
         connection = self.connect_with_table(autocommit=True)
