@@ -2,7 +2,9 @@
 
 Only their URL or their connection differs.
 
-Usage: compare.py DQLITE [MODULE...]
+Usage: compare.py DQLITE [--serializable] [MODULE...]
+
+With --serializable, it runs the programs of requirements-serializable.txt, whose URL names no isolation level.
 
 On the nodes, four workers repeat a step of the program until ten leaders have been restarted. On sqlite3, each worker
 then takes as many steps. A module of PROGRAMS has these functions, which run in processes of their own:
@@ -37,6 +39,7 @@ PROGRAMS = [
     "alembic_upgrades", "apscheduler_jobs", "casbin_policies", "celery_results", "dataset_tables", "fastapi_async",
     "fastapi_service", "huey_tasks", "kombu_queue", "optuna_study", "persistent_queue", "sqlite_utils_tables",
 ]
+SERIALIZABLE = ["advanced_alchemy_books", "apscheduler4_jobs", "fastapi_users_accounts"]
 # These run once, without restarts.
 MIGRATIONS = ["alembic_foreign_keys", "alembic_revisions", "pandas_tables"]
 RESTARTS = 10
@@ -162,6 +165,8 @@ def three_nodes(dqlite):
 def main():
     checks = dict.fromkeys(MIGRATIONS, check_migrations) | dict.fromkeys(PROGRAMS, check_program)
     dqlite, *names = sys.argv[1:] or sys.exit(__doc__)
+    if is_serializable := names[:1] == ["--serializable"]:
+        checks, names = dict.fromkeys(SERIALIZABLE, check_program), names[1:]
     if not set(names) <= checks.keys():
         sys.exit(f"error: choose from these modules: {' '.join(checks)}")
     # Of these programs, only FastAPI has telemetry, which uses OpenTelemetry.
@@ -170,7 +175,8 @@ def main():
     for name in names or checks:
         try:
             with three_nodes(dqlite) as nodes, tempfile.TemporaryDirectory() as folder:
-                result = checks[name](importlib.import_module(name), nodes, Cluster(nodes), Files(folder))
+                cluster = Cluster(nodes, is_serializable)
+                result = checks[name](importlib.import_module(name), nodes, cluster, Files(folder))
             print(f"  {name}: {result}", flush=True)
         except Exception:
             print(f"  {name} FAILED", traceback.format_exc(), sep="\n", flush=True)

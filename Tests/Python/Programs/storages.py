@@ -56,15 +56,15 @@ class Files(Storage):
 
 
 class Cluster(Storage):
-    def __init__(self, nodes):
+    def __init__(self, nodes, is_serializable):
+        self.level = "" if is_serializable else "&isolation_level=READ+COMMITTED"
         self.program, self.addresses = nodes[0].program, ",".join(node.address for node in nodes)
 
     def __str__(self):
         return "the nodes"
 
     def url(self, database):
-        options = f"addresses={self.addresses}&isolation_level=READ+COMMITTED&timeout={PATIENCE}"
-        return f"sqlite+dqlite:///{database}?{options}"
+        return f"sqlite+dqlite:///{database}?addresses={self.addresses}&timeout={PATIENCE}{self.level}"
 
     def async_url(self, database):
         return self.url(database).replace("+dqlite:", "+dqlite_async:")
