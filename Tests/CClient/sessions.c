@@ -179,8 +179,9 @@ static void next_transaction_gets_no_wrong_row(dqlite_client *client, const char
         OK(dqlite_client_exec(client, "SELECT * FROM t"));
         ROW(stmt);
         if (is_repeated) {
-            CHECK(dqlite_client_exec(other, "INSERT INTO t VALUES (1); DELETE FROM t") == DQLITE_CLIENT_OK);
+            CHECK(dqlite_client_exec(other, "INSERT INTO t VALUES (2)") == DQLITE_CLIENT_OK);
             CHECK(dqlite_client_exec(client, "INSERT INTO t VALUES (1)") && dqlite_client_error_is_temporary(client));
+            CHECK(dqlite_client_exec(other, "DELETE FROM t") == DQLITE_CLIENT_OK);
         }
         dqlite_client_rollback(client);
         OK(dqlite_client_exec(client, "BEGIN"));
