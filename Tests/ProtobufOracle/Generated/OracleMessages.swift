@@ -424,4 +424,10 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("WitnessRecord", Dqlite_WitnessRecord.self) {
         UnsafeMutableRawPointer(dqlite__witness_record__unpack(nil, $0, $1))
     },
+    OracleMessage("SessionContents", Dqlite_SessionContents.self) {
+        UnsafeMutableRawPointer(dqlite__session_contents__unpack(nil, $0, $1))
+    },
+    OracleMessage("SessionSetting", Dqlite_SessionSetting.self) {
+        UnsafeMutableRawPointer(dqlite__session_setting__unpack(nil, $0, $1))
+    },
 ]

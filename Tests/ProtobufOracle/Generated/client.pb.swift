@@ -119,6 +119,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
   case sessionState // = 9
   case transparentBatches // = 10
   case followerReads // = 11
+  case sessionContents // = 12
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -139,6 +140,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case 9: self = .sessionState
     case 10: self = .transparentBatches
     case 11: self = .followerReads
+    case 12: self = .sessionContents
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -157,6 +159,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     case .sessionState: return 9
     case .transparentBatches: return 10
     case .followerReads: return 11
+    case .sessionContents: return 12
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -175,6 +178,7 @@ public nonisolated enum Dqlite_Feature: SwiftProtobuf.Enum, Swift.CaseIterable {
     .sessionState,
     .transparentBatches,
     .followerReads,
+    .sessionContents,
   ]
 
 }
@@ -903,6 +907,49 @@ public nonisolated struct Dqlite_SessionState: Sendable {
 
   public var totalChanges: Int64 = 0
 
+  public var contents: Dqlite_SessionContents {
+    get {_contents ?? Dqlite_SessionContents()}
+    set {_contents = newValue}
+  }
+  /// Returns true if `contents` has been explicitly set.
+  public var hasContents: Bool {self._contents != nil}
+  /// Clears the value of `contents`. Subsequent reads from it will return its default value.
+  public mutating func clearContents() {self._contents = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _contents: Dqlite_SessionContents? = nil
+}
+
+public nonisolated struct Dqlite_SessionContents: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var settings: [Dqlite_SessionSetting] = []
+
+  public var temporaryVersion: UInt64 = 0
+
+  public var isChangingTemporary: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Dqlite_SessionSetting: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var value: Int64 = 0
+
+  public var isHint: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1602,35 +1649,50 @@ public nonisolated struct Dqlite_ResultResponse: Sendable {
   fileprivate var _end: Dqlite_StatementEnd? = nil
 }
 
-public nonisolated struct Dqlite_RowsResponse: Sendable {
+public nonisolated struct Dqlite_RowsResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var columns: [Data] = []
+  public var columns: [Data] {
+    get {_storage._columns}
+    set {_uniqueStorage()._columns = newValue}
+  }
 
-  public var values: [Dqlite_Value] = []
+  public var values: [Dqlite_Value] {
+    get {_storage._values}
+    set {_uniqueStorage()._values = newValue}
+  }
 
-  public var more: Bool = false
+  public var more: Bool {
+    get {_storage._more}
+    set {_uniqueStorage()._more = newValue}
+  }
 
-  public var declaredTypes: [Data] = []
+  public var declaredTypes: [Data] {
+    get {_storage._declaredTypes}
+    set {_uniqueStorage()._declaredTypes = newValue}
+  }
 
   public var end: Dqlite_StatementEnd {
-    get {_end ?? Dqlite_StatementEnd()}
-    set {_end = newValue}
+    get {_storage._end ?? Dqlite_StatementEnd()}
+    set {_uniqueStorage()._end = newValue}
   }
   /// Returns true if `end` has been explicitly set.
-  public var hasEnd: Bool {self._end != nil}
+  public var hasEnd: Bool {_storage._end != nil}
   /// Clears the value of `end`. Subsequent reads from it will return its default value.
-  public mutating func clearEnd() {self._end = nil}
+  public mutating func clearEnd() {_uniqueStorage()._end = nil}
 
-  public var digest: Data = Data()
+  public var digest: Data {
+    get {_storage._digest}
+    set {_uniqueStorage()._digest = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _end: Dqlite_StatementEnd? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Dqlite_EmptyResponse: Sendable {
@@ -1700,7 +1762,7 @@ nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
 }
 
 nonisolated extension Dqlite_Feature: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0\u{1}FEATURE_TRANSPARENT_BATCHES\0\u{1}FEATURE_FOLLOWER_READS\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FEATURE_UNSPECIFIED\0\u{1}FEATURE_SHARED_CONNECTIONS\0\u{1}FEATURE_LOCAL_READS\0\u{1}FEATURE_RESOLVE\0\u{1}FEATURE_AWAIT_CHANGE\0\u{1}FEATURE_ATOMIC_BATCH\0\u{1}FEATURE_NAMED_SESSIONS\0\u{1}FEATURE_CHECKED_READS\0\u{1}FEATURE_TURNS\0\u{1}FEATURE_SESSION_STATE\0\u{1}FEATURE_TRANSPARENT_BATCHES\0\u{1}FEATURE_FOLLOWER_READS\0\u{1}FEATURE_SESSION_CONTENTS\0")
 }
 
 nonisolated extension Dqlite_LeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -3341,7 +3403,7 @@ nonisolated extension Dqlite_StatementEnd: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Dqlite_SessionState: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SessionState"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}last_insert_rowid\0\u{1}changes\0\u{3}total_changes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}last_insert_rowid\0\u{1}changes\0\u{3}total_changes\0\u{1}contents\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3353,12 +3415,17 @@ nonisolated extension Dqlite_SessionState: SwiftProtobuf.Message, SwiftProtobuf.
       case 2: try { try decoder.decodeSingularInt64Field(value: &self.lastInsertRowid) }()
       case 3: try { try decoder.decodeSingularInt64Field(value: &self.changes) }()
       case 4: try { try decoder.decodeSingularInt64Field(value: &self.totalChanges) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._contents) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.version != 0 {
       try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 1)
     }
@@ -3371,6 +3438,9 @@ nonisolated extension Dqlite_SessionState: SwiftProtobuf.Message, SwiftProtobuf.
     if self.totalChanges != 0 {
       try visitor.visitSingularInt64Field(value: self.totalChanges, fieldNumber: 4)
     }
+    try { if let v = self._contents {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3379,6 +3449,87 @@ nonisolated extension Dqlite_SessionState: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.lastInsertRowid != rhs.lastInsertRowid {return false}
     if lhs.changes != rhs.changes {return false}
     if lhs.totalChanges != rhs.totalChanges {return false}
+    if lhs._contents != rhs._contents {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_SessionContents: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SessionContents"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}settings\0\u{3}temporary_version\0\u{3}is_changing_temporary\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.settings) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.temporaryVersion) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isChangingTemporary) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.settings.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.settings, fieldNumber: 1)
+    }
+    if self.temporaryVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.temporaryVersion, fieldNumber: 2)
+    }
+    if self.isChangingTemporary != false {
+      try visitor.visitSingularBoolField(value: self.isChangingTemporary, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_SessionContents, rhs: Dqlite_SessionContents) -> Bool {
+    if lhs.settings != rhs.settings {return false}
+    if lhs.temporaryVersion != rhs.temporaryVersion {return false}
+    if lhs.isChangingTemporary != rhs.isChangingTemporary {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_SessionSetting: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SessionSetting"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}value\0\u{3}is_hint\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularInt64Field(value: &self.value) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isHint) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.value != 0 {
+      try visitor.visitSingularInt64Field(value: self.value, fieldNumber: 2)
+    }
+    if self.isHint != false {
+      try visitor.visitSingularBoolField(value: self.isHint, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_SessionSetting, rhs: Dqlite_SessionSetting) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.value != rhs.value {return false}
+    if lhs.isHint != rhs.isHint {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4824,56 +4975,102 @@ nonisolated extension Dqlite_RowsResponse: SwiftProtobuf.Message, SwiftProtobuf.
   public static let protoMessageName: String = _protobuf_package + ".RowsResponse"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}columns\0\u{1}values\0\u{1}more\0\u{3}declared_types\0\u{1}end\0\u{1}digest\0")
 
+  fileprivate class _StorageClass {
+    var _columns: [Data] = []
+    var _values: [Dqlite_Value] = []
+    var _more: Bool = false
+    var _declaredTypes: [Data] = []
+    var _end: Dqlite_StatementEnd? = nil
+    var _digest: Data = Data()
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _columns = source._columns
+      _values = source._values
+      _more = source._more
+      _declaredTypes = source._declaredTypes
+      _end = source._end
+      _digest = source._digest
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeRepeatedBytesField(value: &self.columns) }()
-      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.values) }()
-      case 3: try { try decoder.decodeSingularBoolField(value: &self.more) }()
-      case 4: try { try decoder.decodeRepeatedBytesField(value: &self.declaredTypes) }()
-      case 5: try { try decoder.decodeSingularMessageField(value: &self._end) }()
-      case 6: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeRepeatedBytesField(value: &_storage._columns) }()
+        case 2: try { try decoder.decodeRepeatedMessageField(value: &_storage._values) }()
+        case 3: try { try decoder.decodeSingularBoolField(value: &_storage._more) }()
+        case 4: try { try decoder.decodeRepeatedBytesField(value: &_storage._declaredTypes) }()
+        case 5: try { try decoder.decodeSingularMessageField(value: &_storage._end) }()
+        case 6: try { try decoder.decodeSingularBytesField(value: &_storage._digest) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.columns.isEmpty {
-      try visitor.visitRepeatedBytesField(value: self.columns, fieldNumber: 1)
-    }
-    if !self.values.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.values, fieldNumber: 2)
-    }
-    if self.more != false {
-      try visitor.visitSingularBoolField(value: self.more, fieldNumber: 3)
-    }
-    if !self.declaredTypes.isEmpty {
-      try visitor.visitRepeatedBytesField(value: self.declaredTypes, fieldNumber: 4)
-    }
-    try { if let v = self._end {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
-    } }()
-    if !self.digest.isEmpty {
-      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 6)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._columns.isEmpty {
+        try visitor.visitRepeatedBytesField(value: _storage._columns, fieldNumber: 1)
+      }
+      if !_storage._values.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._values, fieldNumber: 2)
+      }
+      if _storage._more != false {
+        try visitor.visitSingularBoolField(value: _storage._more, fieldNumber: 3)
+      }
+      if !_storage._declaredTypes.isEmpty {
+        try visitor.visitRepeatedBytesField(value: _storage._declaredTypes, fieldNumber: 4)
+      }
+      try { if let v = _storage._end {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+      } }()
+      if !_storage._digest.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._digest, fieldNumber: 6)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_RowsResponse, rhs: Dqlite_RowsResponse) -> Bool {
-    if lhs.columns != rhs.columns {return false}
-    if lhs.values != rhs.values {return false}
-    if lhs.more != rhs.more {return false}
-    if lhs.declaredTypes != rhs.declaredTypes {return false}
-    if lhs._end != rhs._end {return false}
-    if lhs.digest != rhs.digest {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._columns != rhs_storage._columns {return false}
+        if _storage._values != rhs_storage._values {return false}
+        if _storage._more != rhs_storage._more {return false}
+        if _storage._declaredTypes != rhs_storage._declaredTypes {return false}
+        if _storage._end != rhs_storage._end {return false}
+        if _storage._digest != rhs_storage._digest {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -144,4 +144,6 @@ public let allMessages: [any WireMessage.Type] = [
     ResumeSessionRequest.self,
     ResumeClusterRequest.self,
     WitnessRecord.self,
+    SessionContents.self,
+    SessionSetting.self,
 ]
