@@ -345,7 +345,7 @@ struct dqlc_renewal {
     int64_t data_version, data_version_base;
     // The last report of the node, without its contents.
     Dqlite__SessionState state;
-    // What the session holds: now, after its setup, and before the attempt that has last changed it.
+    // The contents of the session: now, after its setup, and before the attempt that has last changed them.
     struct dqlc_contents contents, of_setup, before_attempt;
     // Whether a failover has kept the program from changing a setting again that it had changed after the setup.
     bool misses_cleanup;

@@ -3,7 +3,7 @@ import Testing
 
 @testable import DqliteEngine
 
-/// What a node reports about a session, and restores in another one (rule 74).
+/// A node reports the contents of a session, and restores its settings in another one (rule 74).
 @Suite(.timeLimit(.minutes(2)))
 struct SessionContentsTests {
     /// For each setting, a value that is not its default.

@@ -1,7 +1,7 @@
 internal import CDqliteSQLite
 internal import DqliteProtocol
 
-/// What a session holds, as far as it was needed for responses. Finding that out runs SQL, so it is kept here.
+/// The contents of a session, as far as responses have needed them. Finding them out runs SQL, so they are kept here.
 struct KnownContents {
     /// The contents at ``version``, or `nil` if the settings could not be read.
     fileprivate var contents: SessionContents? = SessionContents()
