@@ -1223,7 +1223,7 @@ struct  Dqlite__SessionState
 
 
 /*
- * What a session holds, and a new one lacks.
+ * The contents of a session that a new one lacks.
  */
 struct  Dqlite__SessionContents
 {

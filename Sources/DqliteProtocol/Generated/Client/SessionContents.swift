@@ -2,7 +2,7 @@
 
 public import DqliteWire
 
-/// What a session holds, and a new one lacks.
+/// The contents of a session that a new one lacks.
 public struct SessionContents: Hashable, Sendable {
     /// The settings that differ from their defaults, in the order of their names.
     public var settings: [SessionSetting]

@@ -12,8 +12,8 @@ public struct SessionState: Hashable, Sendable {
     public var changes: Int64
     /// The result of the SQL function `total_changes`.
     public var totalChanges: Int64
-    /// What the session holds now, if the request has changed that or `version`. If `version` rises without this field,
-    /// the contents are unknown. A new session has none.
+    /// The contents of the session, if the request has changed them or `version`. If `version` rises without this
+    /// field, the contents are unknown. A new session has none.
     public var contents: SessionContents?
 
     @inlinable
