@@ -1,4 +1,4 @@
-"""APScheduler 4: beside a schedule that fires ten times a second, each step runs one job, and plans another one."""
+"""APScheduler 4: beside a schedule that fires twice a second, each step runs one job, and plans another one."""
 
 import contextlib
 from datetime import UTC, datetime, timedelta
@@ -7,7 +7,6 @@ from apscheduler import Scheduler
 from apscheduler.datastores.sqlalchemy import SQLAlchemyDataStore
 from apscheduler.triggers.date import DateTrigger
 from apscheduler.triggers.interval import IntervalTrigger
-from sqlalchemy import create_engine
 from storages import WORKERS
 
 FUTURE = datetime(2200, 1, 1, tzinfo=UTC)
@@ -27,9 +26,9 @@ def prepare(storage):
 
 @contextlib.contextmanager
 def steps(storage, worker):
-    with Scheduler(SQLAlchemyDataStore(create_engine(storage.url(f"jobs{worker}")))) as scheduler:
+    with Scheduler(SQLAlchemyDataStore(storage.async_url(f"jobs{worker}"))) as scheduler:
         scheduler.start_in_background()
-        scheduler.add_schedule(tick, IntervalTrigger(seconds=0.1), id="ticks")
+        scheduler.add_schedule(tick, IntervalTrigger(seconds=0.5), id="ticks")
 
         def step(number):
             assert scheduler.run_job(double, args=[number]) == 2 * number

@@ -14,6 +14,7 @@ then takes as many steps. A module of PROGRAMS has these functions, which run in
     data(storage)              returns lists of rows that do not depend on the time, or on the order of the workers
 """
 
+import asyncio
 import contextlib
 import importlib
 import itertools
@@ -65,7 +66,12 @@ def exit_at_first_error():
     handler.emit = lambda record: fail(record.getMessage(), record.exc_info and record.exc_info[1])
     logging.getLogger().addHandler(handler)
     threading.excepthook = lambda failure: fail("a thread has failed", failure.exc_value)
-    event.listen(Engine, "handle_error", lambda context: fail(f"SQL: {context.statement}", context.original_exception))
+
+    @event.listens_for(Engine, "handle_error")
+    def fail_after_statement(context):
+        # A program that stops cancels its own tasks.
+        if not isinstance(context.original_exception, asyncio.CancelledError):
+            fail(f"SQL: {context.statement}", context.original_exception)
 
 
 def work(program, storage, worker, counts, goals):
