@@ -176,6 +176,13 @@ static PyObject *client_run_script(Client *self, PyObject *arguments) {
     return none_if(client_leave(self, dqlite_client_exec(self->client, sql)));
 }
 
+static PyObject *client_note_unsent(Client *self, PyObject *arguments) {
+    const char *sql;
+    if (!PyArg_ParseTuple(arguments, "s", &sql) || !client_check(self)) return NULL;
+    dqlc_note_unsent_sql(self->client, sql);
+    return Py_NewRef(Py_None);
+}
+
 int begin_transaction(Client *self, PyObject *takes_lock) {
     return dqlite_client_begin(self->client, takes_lock == Py_True ? DQLITE_CLIENT_IMMEDIATE : DQLITE_CLIENT_DEFERRED);
 }
@@ -323,6 +330,7 @@ static PyMethodDef client_methods[] = {
     {"set_tls", (PyCFunction)client_set_tls, METH_VARARGS, NULL},
     {"new_statement", (PyCFunction)client_new_statement, METH_VARARGS, NULL},
     {"run_script", (PyCFunction)client_run_script, METH_VARARGS, NULL},
+    {"note_unsent", (PyCFunction)client_note_unsent, METH_VARARGS, NULL},
     {"run_batch", (PyCFunction)client_run_batch, METH_O, NULL},
     {"can_batch_rows", (PyCFunction)client_can_batch_rows, METH_NOARGS, NULL},
     {"run_rows", (PyCFunction)client_run_rows, METH_O, NULL},

@@ -134,12 +134,14 @@ class Cursor:
             has_statements = bool(first_word(script))
             commits = not isinstance(connection.autocommit, bool) and not connection._run and connection.in_transaction
             if commits:
-                connection.commit()
+                with self._before(script):
+                    connection.commit()
             try:
                 if connection._transaction and connection._transaction.dropped_tables and may_commit(script):
                     connection._check_drops()
                 connection._note_keys(script)
-                connection._begin_for("")
+                with self._before(script):
+                    connection._begin_for("")
                 if has_statements:
                     connection._client.run_script(script)
             except Error as error:
@@ -240,6 +242,16 @@ class Cursor:
                 connection.rollback()
             raise error from None
         statement.has_compiled = True
+
+    @contextlib.contextmanager
+    def _before(self, sql: str) -> Iterator[None]:
+        """Surrounds a step that must succeed before the SQL is sent."""
+        try:
+            yield
+        except Error as error:
+            if self.connection._owns(error):
+                self.connection._client.note_unsent(sql)
+            raise
 
     def _watch_keys(self, statement: Statement) -> None:
         connection = self.connection

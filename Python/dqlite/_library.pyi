@@ -60,6 +60,8 @@ class Client:
     def new_statement(self, sql: str, parameter_count: int, /) -> Statement:
         """Sends no request."""
     def run_script(self, sql: str, /) -> None: ...
+    def note_unsent(self, sql: str, /) -> None:
+        """Call this if a step before the SQL has failed. A session that misses a cleanup must not be renewed."""
     def run_batch(self, statements: list[bytes], /) -> list[BatchResult]: ...
     def can_batch_rows(self) -> bool:
         """Returns whether the client is connected to a leader with FEATURE_TRANSPARENT_BATCHES."""

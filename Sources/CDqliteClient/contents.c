@@ -153,6 +153,12 @@ void dqlc_note_missed_request(dqlite_client *client, const Dqlite__Request *requ
     }
 }
 
+void dqlc_note_unsent_sql(dqlite_client *client, const char *sql) {
+    struct dqlc_renewal *renewal = &client->renewal;
+    if (!dqlc_has_left_session(client) && client->error.code != DQLITE_CLIENT_TRANSACTION_ENDED) return;
+    if (is_cleanup(sql, &renewal->contents, &renewal->of_setup)) renewal->misses_cleanup = true;
+}
+
 int dqlc_resume(dqlite_client *client, Dqlite__SessionState state, const struct dqlc_contents *contents) {
     Dqlite__SessionSetting settings[DQLC_MAXIMUM_SETTINGS], *pointers[DQLC_MAXIMUM_SETTINGS];
     Dqlite__SessionContents message = DQLITE__SESSION_CONTENTS__INIT;

@@ -243,6 +243,8 @@ struct dqlc_sql_traits {
 const char *dqlc_sql_first_token(const char *sql, size_t *size);
 // Returns the position after the first statement and its semicolon.
 const char *dqlc_sql_skip_statement(const char *sql);
+// Returns the position after the last statement that is no PRAGMA.
+const char *dqlc_sql_last_pragmas(const char *sql);
 // Returns whether the SQL may create a TEMP object, or sets a PRAGMA other than foreign_keys and user_version.
 bool dqlc_sql_may_leave_state(const char *sql);
 // Returns whether the last PRAGMA with this name and a value may give its setting another value than `value`.
@@ -570,6 +572,8 @@ void dqlc_note_session(dqlite_client *client, const Dqlite__SessionState *state)
 void dqlc_note_lost_report(dqlite_client *client, const Dqlite__Request *request);
 // Notes a request that has failed because its session or its transaction has ended.
 void dqlc_note_missed_request(dqlite_client *client, const Dqlite__Request *request);
+// Does the same for SQL that was not sent, because an earlier step of its call has failed.
+void dqlc_note_unsent_sql(dqlite_client *client, const char *sql);
 // Returns whether the session may hold something that a new one cannot get, apart from its transaction.
 bool dqlc_holds_more(const dqlite_client *client);
 // Returns whether a query may have another result in the session than outside of it.
@@ -677,6 +681,17 @@ int dqlc_check_rows(dqlite_client *client, const Dqlite__RowsResponse *rows, siz
 // Fails unless the statement can run. Starts the call's time limit.
 int dqlc_enter_statement(dqlite_client_stmt *stmt);
 void dqlc_free_columns(dqlite_client_stmt *stmt);
+// Moves the names and the types of the columns out of a RowsResponse or a StatementResponse into a statement.
+#define DQLC_TAKE_COLUMNS(stmt, message)                                                                               \
+    do {                                                                                                               \
+        dqlc_free_columns(stmt);                                                                                       \
+        (stmt)->column_count = (message)->n_columns;                                                                   \
+        (stmt)->columns = (message)->columns;                                                                          \
+        (stmt)->type_count = (message)->n_declared_types;                                                              \
+        (stmt)->types = (message)->declared_types;                                                                     \
+        (message)->n_columns = (message)->n_declared_types = 0;                                                        \
+        (message)->columns = (message)->declared_types = NULL;                                                         \
+    } while (0)
 // Resets a statement, and leaves the client's error unchanged.
 void dqlc_reset_quietly(dqlite_client_stmt *stmt);
 // Receives the rest of the result that is arriving, so that the connection is free for another request.

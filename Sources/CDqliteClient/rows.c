@@ -74,7 +74,6 @@ static int check_part(dqlite_client_stmt *stmt, Dqlite__RowsResponse *rows) {
 
 static int start(dqlite_client_stmt *stmt) {
     dqlite_client *client = stmt->client;
-    dqlc_free_columns(stmt);
     Dqlite__QuerySQLRequest query = DQLITE__QUERY_SQLREQUEST__INIT;
     query.sql = stmt->sql;
     query.n_parameters = stmt->parameter_count;
@@ -90,13 +89,7 @@ static int start(dqlite_client_stmt *stmt) {
     // Only the last part has the counts. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.
-    Dqlite__RowsResponse *rows = stmt->part->rows;
-    stmt->column_count = rows->n_columns;
-    stmt->columns = rows->columns;
-    stmt->type_count = rows->n_declared_types;
-    stmt->types = rows->declared_types;
-    rows->n_columns = rows->n_declared_types = 0;
-    rows->columns = rows->declared_types = NULL;
+    DQLC_TAKE_COLUMNS(stmt, stmt->part->rows);
     stmt->position = 0;
     stmt->transaction = client->transaction.session;
     stmt->depth = client->callback.depth;

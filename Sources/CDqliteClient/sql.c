@@ -97,6 +97,15 @@ const char *dqlc_sql_skip_statement(const char *sql) {
     return token;
 }
 
+const char *dqlc_sql_last_pragmas(const char *sql) {
+    const char *rest = sql;
+    for (const char *first = first_token(sql); *first; first = first_token(sql)) {
+        sql = dqlc_sql_skip_statement(first);
+        if (!is_word(first, "pragma")) rest = sql;
+    }
+    return rest;
+}
+
 // Returns the first token of a statement after its common tables.
 static const char *verb(const char *token) {
     if (!is_word(token, "with")) return token;

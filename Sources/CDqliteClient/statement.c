@@ -20,6 +20,32 @@ static int execute(dqlite_client *client, Dqlite__ExecSQLRequest *exec, struct d
     return status;
 }
 
+// Runs the PRAGMAs at the end of a script as a second request. A receipt has a response only if the last statement
+// commits, so a failover would otherwise cost the session of each migration that turns the foreign keys on again.
+static int execute_in_two(dqlite_client *client, const char *sql, const char *pragmas) {
+    Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
+    exec.sql = strndup(sql, (size_t)(pragmas - sql));
+    int status = exec.sql ? execute(client, &exec, dqlc_sql_scan(exec.sql)) : dqlc_fail_memory(&client->error);
+    free(exec.sql);
+    if (status != DQLITE_CLIENT_OK) {
+        dqlc_note_unsent_sql(client, pragmas);
+        return status;
+    }
+    bool has_committed = !client->call.is_idempotent && (!client->call.has_end || client->call.has_committed);
+    // A repetition of the script could find its TEMP rows, or its changes in the open transaction.
+    bool has_effects = dqlc_holds_more(client) || client->transaction.session;
+    client->call = (struct dqlc_call){.deadline = client->call.deadline};
+    exec.sql = (char *)pragmas;
+    status = execute(client, &exec, dqlc_sql_scan(pragmas));
+    if (status == DQLITE_CLIENT_OK) return status;
+    if (has_committed) {
+        client->error.outcome = DQLITE_CLIENT_COMMITTED;
+    } else if (has_effects && client->error.outcome == DQLITE_CLIENT_NOT_COMMITTED) {
+        client->error.outcome = DQLITE_CLIENT_OUTCOME_UNKNOWN;
+    }
+    return status;
+}
+
 int dqlite_client_exec(dqlite_client *client, const char *sql) {
     struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
     if (traits.has_parameters) {
@@ -28,6 +54,12 @@ int dqlite_client_exec(dqlite_client *client, const char *sql) {
     }
     int status = dqlc_enter(client);
     if (status != DQLITE_CLIENT_OK) return status;
+    bool may_renew = client->options[DQLITE_CLIENT_SESSION] && client->renewal.setup && !client->transaction.session;
+    if (may_renew && traits.is_script && traits.has_pragma) {
+        size_t size;
+        const char *pragmas = dqlc_sql_last_pragmas(sql);
+        if (*dqlc_sql_first_token(pragmas, &size)) return execute_in_two(client, sql, pragmas);
+    }
     Dqlite__ExecSQLRequest exec = DQLITE__EXEC_SQLREQUEST__INIT;
     exec.sql = (char *)sql;
     return execute(client, &exec, traits);
@@ -66,13 +98,14 @@ int dqlite_client_execute(dqlite_client_stmt *stmt) {
 }
 
 // Lets the node compile the statement, which needs a session, and releases it again.
-static int count_parameters(dqlite_client *client, const char *sql, bool has_pragma, uint64_t *count) {
+static int describe(dqlite_client *client, const char *sql, bool has_pragma, Dqlite__Response **result) {
     Dqlite__PrepareRequest prepare = DQLITE__PREPARE_REQUEST__INIT;
     prepare.sql = (char *)sql;
     Dqlite__Request request = DQLITE__REQUEST__INIT;
     request.session_id = ++client->last_session_id;
     request.body_case = DQLITE__REQUEST__BODY_PREPARE;
     request.prepare = &prepare;
+    request.wants_declared_types = client->options[DQLITE_CLIENT_DECLARED_TYPES] != 0;
     Dqlite__Response *response;
     // A PRAGMA can take effect while it is prepared.
     struct dqlc_sql_traits traits = {.only_reads = true, .has_pragma = has_pragma};
@@ -80,7 +113,7 @@ static int count_parameters(dqlite_client *client, const char *sql, bool has_pra
     bool keeps_session = client->transaction.session || dqlc_uses_session(client);
     if (!keeps_session) dqlc_close_session(client, request.session_id);
     if (status != DQLITE_CLIENT_OK) return status;
-    *count = response->statement->parameter_count;
+    *result = response;
     if (keeps_session) {
         Dqlite__FinalizeRequest finalize = DQLITE__FINALIZE_REQUEST__INIT;
         finalize.statement_id = response->statement->statement_id;
@@ -89,18 +122,23 @@ static int count_parameters(dqlite_client *client, const char *sql, bool has_pra
         request.finalize = &finalize;
         dqlc_notify(client, &request);
     }
-    dqlc_response_free(response);
-    return *count <= MAXIMUM_PARAMETERS ? status : dqlc_reject(client, "a statement has too many parameters");
+    if (response->statement->parameter_count <= MAXIMUM_PARAMETERS) return status;
+    return dqlc_reject(client, "a statement has too many parameters");
 }
 
 int dqlite_client_prepare(dqlite_client *client, const char *sql, dqlite_client_stmt **result) {
     *result = NULL;
-    uint64_t count = 0;
+    Dqlite__Response *response = NULL;
     struct dqlc_sql_traits traits = dqlc_sql_scan(sql);
     int status = dqlc_enter(client);
-    if (status == DQLITE_CLIENT_OK) status = count_parameters(client, sql, traits.has_pragma, &count);
+    if (status == DQLITE_CLIENT_OK) status = describe(client, sql, traits.has_pragma, &response);
     if (status != DQLITE_CLIENT_OK) dqlc_record_failure(client);
-    return status == DQLITE_CLIENT_OK ? dqlc_statement_new(client, sql, (size_t)count, result) : status;
+    if (status == DQLITE_CLIENT_OK) {
+        status = dqlc_statement_new(client, sql, (size_t)response->statement->parameter_count, result);
+    }
+    if (status == DQLITE_CLIENT_OK) DQLC_TAKE_COLUMNS(*result, response->statement);
+    dqlc_response_free(response);
+    return status;
 }
 
 int dqlc_statement_new(dqlite_client *client, const char *sql, size_t count, dqlite_client_stmt **result) {

@@ -8267,7 +8267,7 @@ const ProtobufCMessageDescriptor dqlite__database_response__descriptor =
   (ProtobufCMessageInit) dqlite__database_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__statement_response__field_descriptors[5] =
+static const ProtobufCFieldDescriptor dqlite__statement_response__field_descriptors[7] =
 {
   {
     "database_id",
@@ -8329,9 +8329,35 @@ static const ProtobufCFieldDescriptor dqlite__statement_response__field_descript
     0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "columns",
+    6,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Dqlite__StatementResponse, n_columns),
+    offsetof(Dqlite__StatementResponse, columns),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "declared_types",
+    7,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Dqlite__StatementResponse, n_declared_types),
+    offsetof(Dqlite__StatementResponse, declared_types),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__statement_response__field_indices_by_name[] = {
+  5,   /* field[5] = columns */
   0,   /* field[0] = database_id */
+  6,   /* field[6] = declared_types */
   4,   /* field[4] = end */
   2,   /* field[2] = parameter_count */
   1,   /* field[1] = statement_id */
@@ -8340,7 +8366,7 @@ static const unsigned dqlite__statement_response__field_indices_by_name[] = {
 static const ProtobufCIntRange dqlite__statement_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor dqlite__statement_response__descriptor =
 {
@@ -8350,7 +8376,7 @@ const ProtobufCMessageDescriptor dqlite__statement_response__descriptor =
   "Dqlite__StatementResponse",
   "dqlite",
   sizeof(Dqlite__StatementResponse),
-  5,
+  7,
   dqlite__statement_response__field_descriptors,
   dqlite__statement_response__field_indices_by_name,
   1,  dqlite__statement_response__number_ranges,

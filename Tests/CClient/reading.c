@@ -35,6 +35,14 @@ static bool are_equal(const char *one, const char *other) {
     return one && other ? strcmp(one, other) == 0 : one == other;
 }
 
+static void compare_columns(const dqlite_client_stmt *stmt, sqlite3_stmt *expected) {
+    CHECK(dqlite_client_column_count(stmt) == sqlite3_column_count(expected));
+    for (int column = -1; column <= sqlite3_column_count(expected); column++) {
+        CHECK(are_equal(dqlite_client_column_name(stmt, column), sqlite3_column_name(expected, column)));
+        CHECK(are_equal(dqlite_client_column_decltype(stmt, column), sqlite3_column_decltype(expected, column)));
+    }
+}
+
 static void names_and_types_are_those_of_sqlite(dqlite_client *client, sqlite3 *plain) {
     const char *pieces[] = {"?",  "?2",         "?7", ":a",    ":ab",         "$::a", "@a",
                             "$a", "$a::b(c;')", ":é", "':a?'", "id /* :z */", "v"};
@@ -56,10 +64,9 @@ static void names_and_types_are_those_of_sqlite(dqlite_client *client, sqlite3 *
             dqlite_client_bind_null(stmt, index);
         }
         CHECK(dqlite_client_parameter_index(stmt, ":z") == 0);
+        compare_columns(stmt, expected);
         ROW(stmt);
-        for (int column = -1; column <= sqlite3_column_count(expected); column++) {
-            CHECK(are_equal(dqlite_client_column_decltype(stmt, column), sqlite3_column_decltype(expected, column)));
-        }
+        compare_columns(stmt, expected);
         OK(dqlite_client_reset(stmt));
         dqlite_client_clear_bindings(stmt);
         CHECK((dqlite_client_step(stmt) == DQLITE_CLIENT_MISUSE) == (sqlite3_bind_parameter_count(expected) > 0));

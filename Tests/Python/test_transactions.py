@@ -322,7 +322,7 @@ class Sessions(NodeTest):
         connection.execute("CREATE TABLE t (x CHECK (x > 0))")
         for call, cleanup, is_cached in [
             (ordinarily, connection.execute, False), (connection.write, connection.executescript, False),
-            (connection.write, connection.execute, True),
+            (connection.write, connection.execute, True), (ordinarily, connection.executescript, False),
         ]:
             if is_cached:
                 cleanup("pragma main.IGNORE_CHECK_CONSTRAINTS('off')")
@@ -342,6 +342,24 @@ class Sessions(NodeTest):
         interrupt.join()
         self.link.release()
         self.assertRaises(dqlite.SessionLostError, connection.execute, "PRAGMA foreign_keys")
+
+    def test_a_migration_keeps_its_session_if_the_response_to_its_commit_is_lost(self):
+        def drop_the_response():
+            wait_until(lambda: self.link.held, pause=0.001)
+            self.link.drops_responses = True
+            self.link.release()
+            wait_until(lambda: witness.execute("SELECT count(*) FROM t").fetchone() == (1,))
+            self.link.cut()
+
+        connection, witness = self.connect_with_table(), dqlite.connect(self.node.address, self.database)
+        self.addCleanup(witness.close)
+        self.link.hold(b"INSERT")
+        (thread := threading.Thread(target=drop_the_response)).start()
+        connection.executescript(
+            "PRAGMA foreign_keys = OFF; BEGIN; INSERT INTO t VALUES (1); COMMIT; PRAGMA foreign_keys = ON;")
+        thread.join()
+        self.assertEqual((connection.execute("PRAGMA foreign_keys").fetchone(), self.stored()), ((1,), [1]))
+        self.fails(dqlite.OperationalError, "committed", connection.executescript, "DELETE FROM t; PRAGMA a b")
 
     def test_other_pragmas_that_fail_in_a_failover_cost_no_session(self):
         connection = self.connect_with_table()

@@ -305,7 +305,8 @@ DQLITE_CLIENT_API int dqlite_client_step(dqlite_client_stmt *stmt);
 // Discards the remaining rows, if there are any. Cancels a statement that only reads, and lets a write finish.
 DQLITE_CLIENT_API int dqlite_client_reset(dqlite_client_stmt *stmt);
 
-// Returns the number of columns, or 0 before the first dqlite_client_step(). The first column has the index 0.
+// Returns the number of columns. The first column has the index 0. As in SQLite, a statement has its columns as soon as
+// it is prepared, and each run renews them, because the schema may have changed.
 DQLITE_CLIENT_API int dqlite_client_column_count(const dqlite_client_stmt *stmt);
 // Returns the name of a column, or NULL if there is no such column. The name is valid until the statement runs again or
 // is finalized.

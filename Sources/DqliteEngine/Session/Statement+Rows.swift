@@ -23,12 +23,17 @@ extension Statement {
         for column in 0..<self.columnCount { encoder.columnName(self.columnName(column)) }
     }
 
+    /// The declared type of each column, which is empty if it has none.
+    var declaredTypes: [String] {
+        (0..<Int32(self.columnCount)).map { column in
+            sqlite3_column_decltype(self.handle, column).map { String(cString: $0) } ?? ""
+        }
+    }
+
     /// The field `declared_types` of a Rows response.
     var encodedDeclaredTypes: [UInt8] {
         var rows = RowsResponse()
-        rows.declaredTypes = (0..<Int32(self.columnCount)).map { column in
-            sqlite3_column_decltype(self.handle, column).map { String(cString: $0) } ?? ""
-        }
+        rows.declaredTypes = self.declaredTypes
         return rows.protobufBytes()
     }
 

@@ -53,9 +53,13 @@ extension StatementRunner {
         let prepared = StatementRegistry.Prepared(sql: text, memory: memory)
         self.keep(statement, of: prepared, on: connection.view)
         let number = self.registry.insert(prepared)
-        return StatementResponse(
+        var response = StatementResponse(
             databaseID: 0, statementID: number, parameterCount: UInt64(statement.parameterCount),
             tailOffset: UInt64(isLast ? sql.count : compiled.tail))
+        guard self.encoding == .protobuf else { return response }
+        response.columns = (0..<statement.columnCount).map { String(decoding: statement.columnName($0), as: UTF8.self) }
+        if execution.context.wantsDeclaredTypes { response.declaredTypes = statement.declaredTypes }
+        return response
     }
 
     /// Caches the compiled form of a prepared statement for a view.

@@ -2105,6 +2105,16 @@ struct  Dqlite__StatementResponse
    * `sql`, as it always is in the protobuf encoding.
    */
   uint64_t tail_offset;
+  /*
+   * The names of the columns that the statement returns with the current schema.
+   */
+  size_t n_columns;
+  ProtobufCBinaryData *columns;
+  /*
+   * Their declared types as in RowsResponse, if the request has set `wants_declared_types`.
+   */
+  size_t n_declared_types;
+  ProtobufCBinaryData *declared_types;
   Dqlite__StatementResponse__OptionalEndCase optional_end_case;
   union {
     Dqlite__StatementEnd *end;
@@ -2112,7 +2122,7 @@ struct  Dqlite__StatementResponse
 };
 #define DQLITE__STATEMENT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__statement_response__descriptor) \
-    , 0, 0, 0, 0, DQLITE__STATEMENT_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+    , 0, 0, 0, 0, 0,NULL, 0,NULL, DQLITE__STATEMENT_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 typedef enum {

@@ -15,6 +15,10 @@ public struct StatementResponse: Hashable, Sendable {
     public var tailOffset: UInt64
     /// If the request has set `wants_end` and `wants_session_state`. A PRAGMA can take effect while it is prepared.
     public var end: StatementEnd?
+    /// The names of the columns that the statement returns with the current schema.
+    public var columns: [String]
+    /// Their declared types as in RowsResponse, if the request has set `wants_declared_types`.
+    public var declaredTypes: [String]
 
     @inlinable
     public init(
@@ -22,13 +26,17 @@ public struct StatementResponse: Hashable, Sendable {
         statementID: UInt32 = 0,
         parameterCount: UInt64 = 0,
         tailOffset: UInt64 = 0,
-        end: StatementEnd? = nil
+        end: StatementEnd? = nil,
+        columns: [String] = [],
+        declaredTypes: [String] = []
     ) {
         self.databaseID = databaseID
         self.statementID = statementID
         self.parameterCount = parameterCount
         self.tailOffset = tailOffset
         self.end = end
+        self.columns = columns
+        self.declaredTypes = declaredTypes
     }
 }
 
@@ -51,6 +59,12 @@ extension StatementResponse: DqliteMessage {
         }
         if self.end != nil {
             throw WireEncodingError(.protobufOnly, field: "StatementResponse.end")
+        }
+        if !self.columns.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "StatementResponse.columns")
+        }
+        if !self.declaredTypes.isEmpty {
+            throw WireEncodingError(.protobufOnly, field: "StatementResponse.declaredTypes")
         }
         if revision >= 1 {
             size &+= 8
@@ -79,6 +93,8 @@ extension StatementResponse: DqliteMessage {
             self.tailOffset = 0
         }
         self.end = nil
+        self.columns = []
+        self.declaredTypes = []
     }
 
     @inlinable
@@ -86,6 +102,8 @@ extension StatementResponse: DqliteMessage {
         var message = self
         if revision < 1 { message.tailOffset = 0 }
         message.end = nil
+        message.columns = []
+        message.declaredTypes = []
         return message
     }
 }
@@ -101,6 +119,8 @@ extension StatementResponse: ProtobufMessage {
         if self.parameterCount != 0 { size &+= 1 &+ varintSize(self.parameterCount) }
         if self.tailOffset != 0 { size &+= 1 &+ varintSize(self.tailOffset) }
         if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
+        for element in self.columns { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
+        for element in self.declaredTypes { size &+= 1 &+ lengthDelimitedSize(element.utf8.count) }
         return size
     }
 
@@ -111,6 +131,8 @@ extension StatementResponse: ProtobufMessage {
         if self.parameterCount != 0 { writer.varint(self.parameterCount, key: ProtobufKey.parameterCount) }
         if self.tailOffset != 0 { writer.varint(self.tailOffset, key: ProtobufKey.tailOffset) }
         if let value = self.end { writer.message(value, key: ProtobufKey.end) }
+        for element in self.columns { writer.string(element, key: ProtobufKey.columns) }
+        for element in self.declaredTypes { writer.string(element, key: ProtobufKey.declaredTypes) }
     }
 
     @inlinable
@@ -123,6 +145,12 @@ extension StatementResponse: ProtobufMessage {
             case ProtobufKey.parameterCount: self.parameterCount = try reader.varint()
             case ProtobufKey.tailOffset: self.tailOffset = try reader.varint()
             case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
+            case ProtobufKey.columns:
+                reader.reserveCapacity(of: &self.columns, key: key)
+                self.columns.append(try reader.string())
+            case ProtobufKey.declaredTypes:
+                reader.reserveCapacity(of: &self.declaredTypes, key: key)
+                self.declaredTypes.append(try reader.string())
             default: try reader.skip(key)
             }
         }
@@ -137,5 +165,7 @@ extension StatementResponse {
         @inlinable public static var parameterCount: UInt32 { 24 }
         @inlinable public static var tailOffset: UInt32 { 32 }
         @inlinable public static var end: UInt32 { 42 }
+        @inlinable public static var columns: UInt32 { 50 }
+        @inlinable public static var declaredTypes: UInt32 { 58 }
     }
 }
