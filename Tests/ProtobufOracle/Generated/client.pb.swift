@@ -1595,33 +1595,55 @@ public nonisolated struct Dqlite_DatabaseResponse: Sendable {
   public init() {}
 }
 
-public nonisolated struct Dqlite_StatementResponse: Sendable {
+public nonisolated struct Dqlite_StatementResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var databaseID: UInt32 = 0
+  public var databaseID: UInt32 {
+    get {_storage._databaseID}
+    set {_uniqueStorage()._databaseID = newValue}
+  }
 
-  public var statementID: UInt32 = 0
+  public var statementID: UInt32 {
+    get {_storage._statementID}
+    set {_uniqueStorage()._statementID = newValue}
+  }
 
-  public var parameterCount: UInt64 = 0
+  public var parameterCount: UInt64 {
+    get {_storage._parameterCount}
+    set {_uniqueStorage()._parameterCount = newValue}
+  }
 
-  public var tailOffset: UInt64 = 0
+  public var tailOffset: UInt64 {
+    get {_storage._tailOffset}
+    set {_uniqueStorage()._tailOffset = newValue}
+  }
 
   public var end: Dqlite_StatementEnd {
-    get {_end ?? Dqlite_StatementEnd()}
-    set {_end = newValue}
+    get {_storage._end ?? Dqlite_StatementEnd()}
+    set {_uniqueStorage()._end = newValue}
   }
   /// Returns true if `end` has been explicitly set.
-  public var hasEnd: Bool {self._end != nil}
+  public var hasEnd: Bool {_storage._end != nil}
   /// Clears the value of `end`. Subsequent reads from it will return its default value.
-  public mutating func clearEnd() {self._end = nil}
+  public mutating func clearEnd() {_uniqueStorage()._end = nil}
+
+  public var columns: [Data] {
+    get {_storage._columns}
+    set {_uniqueStorage()._columns = newValue}
+  }
+
+  public var declaredTypes: [Data] {
+    get {_storage._declaredTypes}
+    set {_uniqueStorage()._declaredTypes = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _end: Dqlite_StatementEnd? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Dqlite_ResultResponse: Sendable {
@@ -4875,53 +4897,111 @@ nonisolated extension Dqlite_DatabaseResponse: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_StatementResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatementResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}statement_id\0\u{3}parameter_count\0\u{3}tail_offset\0\u{1}end\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}database_id\0\u{3}statement_id\0\u{3}parameter_count\0\u{3}tail_offset\0\u{1}end\0\u{1}columns\0\u{3}declared_types\0")
+
+  fileprivate class _StorageClass {
+    var _databaseID: UInt32 = 0
+    var _statementID: UInt32 = 0
+    var _parameterCount: UInt64 = 0
+    var _tailOffset: UInt64 = 0
+    var _end: Dqlite_StatementEnd? = nil
+    var _columns: [Data] = []
+    var _declaredTypes: [Data] = []
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _databaseID = source._databaseID
+      _statementID = source._statementID
+      _parameterCount = source._parameterCount
+      _tailOffset = source._tailOffset
+      _end = source._end
+      _columns = source._columns
+      _declaredTypes = source._declaredTypes
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.databaseID) }()
-      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.statementID) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.parameterCount) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.tailOffset) }()
-      case 5: try { try decoder.decodeSingularMessageField(value: &self._end) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt32Field(value: &_storage._databaseID) }()
+        case 2: try { try decoder.decodeSingularUInt32Field(value: &_storage._statementID) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._parameterCount) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._tailOffset) }()
+        case 5: try { try decoder.decodeSingularMessageField(value: &_storage._end) }()
+        case 6: try { try decoder.decodeRepeatedBytesField(value: &_storage._columns) }()
+        case 7: try { try decoder.decodeRepeatedBytesField(value: &_storage._declaredTypes) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.databaseID != 0 {
-      try visitor.visitSingularUInt32Field(value: self.databaseID, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._databaseID != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._databaseID, fieldNumber: 1)
+      }
+      if _storage._statementID != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._statementID, fieldNumber: 2)
+      }
+      if _storage._parameterCount != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._parameterCount, fieldNumber: 3)
+      }
+      if _storage._tailOffset != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._tailOffset, fieldNumber: 4)
+      }
+      try { if let v = _storage._end {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+      } }()
+      if !_storage._columns.isEmpty {
+        try visitor.visitRepeatedBytesField(value: _storage._columns, fieldNumber: 6)
+      }
+      if !_storage._declaredTypes.isEmpty {
+        try visitor.visitRepeatedBytesField(value: _storage._declaredTypes, fieldNumber: 7)
+      }
     }
-    if self.statementID != 0 {
-      try visitor.visitSingularUInt32Field(value: self.statementID, fieldNumber: 2)
-    }
-    if self.parameterCount != 0 {
-      try visitor.visitSingularUInt64Field(value: self.parameterCount, fieldNumber: 3)
-    }
-    if self.tailOffset != 0 {
-      try visitor.visitSingularUInt64Field(value: self.tailOffset, fieldNumber: 4)
-    }
-    try { if let v = self._end {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_StatementResponse, rhs: Dqlite_StatementResponse) -> Bool {
-    if lhs.databaseID != rhs.databaseID {return false}
-    if lhs.statementID != rhs.statementID {return false}
-    if lhs.parameterCount != rhs.parameterCount {return false}
-    if lhs.tailOffset != rhs.tailOffset {return false}
-    if lhs._end != rhs._end {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._databaseID != rhs_storage._databaseID {return false}
+        if _storage._statementID != rhs_storage._statementID {return false}
+        if _storage._parameterCount != rhs_storage._parameterCount {return false}
+        if _storage._tailOffset != rhs_storage._tailOffset {return false}
+        if _storage._end != rhs_storage._end {return false}
+        if _storage._columns != rhs_storage._columns {return false}
+        if _storage._declaredTypes != rhs_storage._declaredTypes {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
