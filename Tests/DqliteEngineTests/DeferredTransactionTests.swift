@@ -243,8 +243,8 @@ import Testing
         #expect(first.error?.code == FailureCode.busy)
         let second = try held.send(Self.write, in: one)
         try held.send("COMMIT", in: two)
-        // Either response shows that commit, so it has to wait.
-        #expect(second.now.end == nil)
+        // The new snapshot contains that commit, so its response has to wait. A refusal keeps the old snapshot.
+        #expect((second.now.end == nil) == survives)
         held.commit()
         #expect(second.now.end != nil)
         #expect(second.error?.code == (survives ? nil : FailureCode.busySnapshot))
