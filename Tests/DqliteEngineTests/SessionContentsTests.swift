@@ -1,10 +1,11 @@
 import DqliteProtocol
+import TestTraits
 import Testing
 
 @testable import DqliteEngine
 
 /// A node reports the contents of a session, and restores its settings in another one (rule 74).
-@Suite(.timeLimit(.minutes(2)))
+@Suite(.exclusive, .timeLimit(.minutes(2)))
 struct SessionContentsTests {
     /// For each setting, a value that is not its default.
     private static let changes: [String: Int64] = [

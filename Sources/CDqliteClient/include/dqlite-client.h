@@ -386,7 +386,7 @@ dqlite_client_read_repeatable(dqlite_client *client, dqlite_client_callback *cal
 enum {
     // Acquires the write lock first. Use this for transactions that write.
     DQLITE_CLIENT_IMMEDIATE = 0,
-    // Acquires the write lock with the first write, which fails if the data has changed since the first read.
+    // Acquires the write lock with the first write, which fails if the result of an earlier query has changed.
     DQLITE_CLIENT_DEFERRED = 1,
     // Lets all queries read one snapshot, and holds up no writer. Only dqlite_client_step() can run statements, and
     // only a SELECT or VALUES.

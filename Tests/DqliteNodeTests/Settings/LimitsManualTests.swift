@@ -20,6 +20,8 @@ import Testing
             "A value, or a row": Self.size(engine.maximumValueSize),
             "Parameters": "\(Connection.maximumParameters)",
             "Tables that have lost rows through [DROP TABLE](sql.md#foreign-keys)": "\(DropLedger.maximumCount)",
+            "Statements before the first write of a [deferred transaction](sql.md#deferred-transactions)":
+                "\(ReadRecord.maximumCount)",
             "SELECTs in a statement": "\(NestingLimit.maximumSelects)",
             "Levels of an expression": "\(NestingLimit.maximumExpressionDepth)",
             "Rows of a batch, or of `RETURNING`": Self.size(engine.maximumHeldResult),
