@@ -89,7 +89,8 @@ static int start(dqlite_client_stmt *stmt) {
     // Only the last part has the counts. Those of an earlier statement would mislead.
     if (stmt->traits.changes_rows && !client->call.has_end) dqlc_note_changes(client, -1, 0);
     // Only the first part contains the names and the types, so take them out of it.
-    DQLC_TAKE_COLUMNS(stmt, stmt->part->rows);
+    Dqlite__RowsResponse *rows = stmt->part->rows;
+    DQLC_TAKE_COLUMNS(stmt, rows);
     stmt->position = 0;
     stmt->transaction = client->transaction.session;
     stmt->depth = client->callback.depth;
