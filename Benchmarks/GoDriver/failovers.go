@@ -129,7 +129,7 @@ func (s *standard) awaitOrders(ledger string) error {
 	goal := len(recorded(ledger, "order")) + 100
 	return eventually(s.ctx, func() error {
 		if len(recorded(ledger, "order")) < goal {
-			return errors.New("the instances take no more orders")
+			return errors.New("the instances have stopped committing new orders")
 		}
 		return nil
 	})
