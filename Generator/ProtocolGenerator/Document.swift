@@ -1,4 +1,4 @@
-/// The content of `docs/protocol.md`: the template `schema/protocol.md.in` with generated tables and examples.
+/// The content of `docs/protocol.md`: the template `schema/protocol.md.in` with generated tables.
 ///
 /// Each line `{{NAME ARGUMENT}}` of the template is replaced. ``expansion(of:)`` lists the possible names.
 struct Document {
@@ -54,24 +54,7 @@ struct Document {
         case ("client-types", nil): return self.tables.clientSections()
         // The comment at the start of a file.
         case ("comment", let file?): return self.tables.comment(file: file)
-        // An example with a title and a block of bytes for each message, or only the bytes in a single block.
-        case ("conversation", let name?): return self.conversation(name)
-        case ("bytes", let name?): return self.bytes(name)
         default: return nil
         }
-    }
-
-    private func conversation(_ name: String) -> [String]? {
-        DocumentExample.conversations[name]?.flatMap { example in
-            [
-                "**\(example.direction.rawValue):** \(example.title).", "", "```",
-                AnnotatedBytes.dump(example.parts(self.schema)), "```", "",
-            ]
-        }
-    }
-
-    private func bytes(_ name: String) -> [String]? {
-        guard let examples = DocumentExample.conversations[name] else { return nil }
-        return ["```"] + examples.map { AnnotatedBytes.dump($0.parts(self.schema)) } + ["```"]
     }
 }

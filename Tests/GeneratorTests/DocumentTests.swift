@@ -1,20 +1,33 @@
 import DqliteProtocol
 import DqliteWire
 import Foundation
+import TestSupport
 import TestTraits
 import Testing
 
 @testable import ProtocolGenerator
 
 @Suite(.exclusive, .realTime("protoc")) struct DocumentTests {
-    /// Returns the bytes of each message in an example from the protocol's documentation. Omits the preface, which
-    /// selects the encoding.
-    private func frames(_ name: String) throws -> [[UInt8]] {
-        let schema = try SchemaCopy().schema()
-        return try #require(DocumentExample.conversations[name]).compactMap { example in
-            if case .preface = example.content { return nil }
-            return example.parts(schema).flatMap(\.bytes)
+    /// Returns the text of the protocol's documentation from a heading to the next one.
+    private func section(_ heading: String) throws -> String {
+        let sections = try DocumentationPage.read("docs/protocol.md").components(separatedBy: "\n#")
+        return try #require(sections.first { $0.drop { $0 == "#" }.hasPrefix(" \(heading)\n") })
+    }
+
+    /// Returns the bytes of each example below a heading, and checks the offsets and the characters beside them.
+    private func frames(_ heading: String) throws -> [[UInt8]] {
+        var frames: [[UInt8]] = []
+        let examples = DocumentationPage(text: try self.section(heading)).examples
+        for line in examples.filter({ $0.code.hasPrefix("0000") }).flatMap({ $0.code.split(separator: "\n") }) {
+            let (_, offset, digits, rest) = try #require(line.wholeMatch(of: /(\w{4})  ([\w ]+)(\|.*)/)).output
+            let bytes = try digits.split(separator: " ").map { try #require(UInt8($0, radix: 16)) }
+            if offset == "0000" { frames.append([]) }
+            #expect(Int(offset, radix: 16) == frames.last?.count, "\(line)")
+            let characters = bytes.map { (0x20...0x7e).contains($0) ? $0 : UInt8(ascii: ".") }
+            #expect(rest.hasPrefix("|\(String(decoding: characters, as: UTF8.self))|"), "\(line)")
+            frames[frames.count - 1] += bytes
         }
+        return frames
     }
 
     private func frame(
@@ -38,7 +51,8 @@ import Testing
 
     @Test func dqliteExamplesMatchTheGeneratedCode() throws {
         #expect(
-            try self.frames("dqlite") == [
+            try self.frames("Example in the dqlite encoding") == [
+                self.frames("Opening a connection").first,
                 self.frame(3, OpenRequest(name: "demo.db")),
                 self.frame(4, DatabaseResponse()),
                 self.frame(
@@ -51,18 +65,18 @@ import Testing
             ])
         let parameters: [Value] = [.integer(-1), .real(0.5), .text("eight ch"), .null]
         let exec = ExecRequest(statementID: 3, parameters: parameters)
-        #expect(try self.frames("tuple-0") == [self.frame(5, exec)])
-        #expect(try self.frames("tuple-1") == [self.frame(5, exec, revision: 1)])
+        #expect(try self.frames("Parameters") == [self.frame(5, exec), self.frame(5, exec, revision: 1)])
         let rows = RowsResponse(
             columns: ["id", "name", "photo"],
             values: [.integer(1), .text("Ann"), .blob([0xff, 0xd8, 0xff]), .integer(2), .null, .null])
-        #expect(try self.frames("rows") == [self.frame(7, rows)])
+        #expect(try self.frames("Rows") == [self.frame(7, rows)])
     }
 
     @Test func protobufExamplesMatchTheGeneratedCode() throws {
         let insert = ExecSQLRequest(sql: "INSERT INTO book VALUES (?, ?)", parameters: [.integer(7), .text("Dune")])
         #expect(
-            try self.frames("protobuf") == [
+            try self.frames("Example in the protobuf encoding") == [
+                self.frames("Opening a connection").last,
                 self.envelope(Request(requestID: 1, sessionID: 1, body: .open(OpenRequest(name: "demo.db")))),
                 self.envelope(Request(requestID: 2, sessionID: 1, timeoutMilliseconds: 5000, body: .execSQL(insert))),
                 self.envelope(Response(requestID: 1, body: .database(DatabaseResponse()))),
@@ -78,30 +92,36 @@ import Testing
     }
 
     @Test func flowControlExampleIsConsistent() throws {
-        let frames = try self.frames("flow")
-        let part = RowsResponse(columns: ["title"], values: [.text("Dune")], more: true)
-        #expect(frames[1] == self.envelope(Response(requestID: 4, body: .rows(part))))
-        let last = RowsResponse(values: [.text("A Wizard of Earthsea, 1968")])
-        #expect(frames[4] == self.envelope(Response(requestID: 4, body: .rows(last))))
-        let blocked = BlockedResponse(bytesNeeded: UInt64(frames[4].count))
-        #expect(frames[2] == self.envelope(Response(requestID: 4, body: .blocked(blocked))))
-        #expect(frames[4].count > 32 - frames[1].count)
-        // Check the sizes in the titles of the example's messages.
-        let titles = try #require(DocumentExample.conversations["flow"]).map(\.title)
-        #expect(titles[1] == "sends a part of \(frames[1].count) bytes, including its length prefix")
-        #expect(
-            titles[2]
-                == "needs \(frames[4].count) bytes for the next part, but only \(32 - frames[1].count) are left")
+        let query = QuerySQLRequest(sql: "SELECT title FROM book")
+        let firstRows = RowsResponse(columns: ["title"], values: [.text("Dune")], more: true)
+        let lastRows = RowsResponse(values: [.text("A Wizard of Earthsea, 1968")])
+        let first = self.envelope(Response(requestID: 4, body: .rows(firstRows)))
+        let last = self.envelope(Response(requestID: 4, body: .rows(lastRows)))
+        let expected = [
+            self.envelope(Request(requestID: 4, sessionID: 1, window: 32, body: .querySQL(query))),
+            first,
+            self.envelope(Response(requestID: 4, body: .blocked(BlockedResponse(bytesNeeded: UInt64(last.count))))),
+            self.envelope(Request(requestID: 5, body: .grant(GrantRequest(requestID: 4, bytes: 65536)))),
+            last,
+            self.envelope(Request(requestID: 6, body: .cancel(CancelRequest(requestID: 4)))),
+        ]
+        #expect(try self.frames("Flow control") == expected)
+        #expect(last.count > 32 - first.count)
+        let text = try self.section("Flow control")
+        #expect(text.contains("sends a part of \(first.count) bytes, including its length prefix"))
+        #expect(text.contains("needs \(last.count) bytes for the next part, but only \(32 - first.count) are left"))
     }
 
     @Test func prefacesMatchTheCode() throws {
         let source = try String(
             contentsOf: Checkout.root.appending(path: "Sources/DqliteFraming/Preface.swift"), encoding: .utf8
         ).replacing("_", with: "")
-        for word in [DocumentExample.legacyPreface, DocumentExample.protobufPreface] {
-            #expect(source.contains("UInt64 = 0x\(String(word, radix: 16))"))
+        let words = try self.frames("Opening a connection").map { bytes in
+            bytes.reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
         }
-        #expect(source.contains("UInt64 = \(DocumentExample.dqlitePreface)\n"))
+        try #require(words.count == 3)
+        #expect(source.contains("UInt64 = \(words[0])\n"))
+        for word in words.dropFirst() { #expect(source.contains("UInt64 = 0x\(String(word, radix: 16))")) }
     }
 
     @Test func everyFailureCodeIsDocumented() throws {
