@@ -1,4 +1,4 @@
-/// Compares the current schema with the released schema, which the lock file records.
+/// Compares the current schema with the released schema.
 ///
 /// Messages and enumerations are matched by name, and fields and values by number.
 struct Compatibility {
@@ -25,20 +25,20 @@ struct Compatibility {
         }
     }
 
-    let lock: Schema
+    let release: Schema
     let schema: Schema
     private(set) var findings: [Finding] = []
 
     /// Returns all differences, sorted by severity and position.
-    static func findings(lock: Schema, schema: Schema) -> [Finding] {
-        var compatibility = Compatibility(lock: lock, schema: schema)
+    static func findings(release: Schema, schema: Schema) -> [Finding] {
+        var compatibility = Compatibility(release: release, schema: schema)
         compatibility.compareEnumerations()
         compatibility.compareMessages()
         return Set(compatibility.findings).sorted()
     }
 
-    private init(lock: Schema, schema: Schema) {
-        self.lock = lock
+    private init(release: Schema, schema: Schema) {
+        self.release = release
         self.schema = schema
     }
 
@@ -63,40 +63,40 @@ struct Compatibility {
     }
 
     mutating func compareOptions(
-        _ locked: [String: String], _ now: [String: String], of name: String, at position: SourcePosition
+        _ released: [String: String], _ now: [String: String], of name: String, at position: SourcePosition
     ) {
-        for option in Set(locked.keys).union(now.keys) where locked[option] != now[option] {
+        for option in Set(released.keys).union(now.keys) where released[option] != now[option] {
             self.breaksWire(
                 position,
-                "the option \(option) of \(name) changed from \(locked[option] ?? "none") to \(now[option] ?? "none")")
+                "the option \(option) of \(name) changed from \(released[option] ?? "none") to \(now[option] ?? "none")")
         }
     }
 
     /// Other languages import a type by its file.
-    private mutating func compareFiles(_ locked: String, _ now: String, of name: String, at position: SourcePosition) {
-        if locked != now { self.breaksSource(position, "\(name) moved from \(locked) to \(now)") }
+    private mutating func compareFiles(_ released: String, _ now: String, of name: String, at position: SourcePosition) {
+        if released != now { self.breaksSource(position, "\(name) moved from \(released) to \(now)") }
     }
 
     // MARK: Enumerations
 
     private mutating func compareEnumerations() {
-        for locked in self.lock.enumerations {
-            guard let now = self.schema.enumeration(locked.name) else {
-                if !self.isRetired(.enumeration(locked.name)) {
-                    self.breaksWire(locked.position, "\(locked.name) was removed, but released versions use it")
+        for released in self.release.enumerations {
+            guard let now = self.schema.enumeration(released.name) else {
+                if !self.isRetired(.enumeration(released.name)) {
+                    self.breaksWire(released.position, "\(released.name) was removed, but released versions use it")
                 }
                 continue
             }
-            self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
-            self.compare(locked, now)
+            self.compareFiles(released.file, now.file, of: now.name, at: now.position)
+            self.compare(released, now)
         }
-        for now in self.schema.enumerations where self.lock.enumeration(now.name) == nil {
+        for now in self.schema.enumerations where self.release.enumeration(now.name) == nil {
             self.addition(now.position, "\(now.name) is new")
         }
     }
 
-    private mutating func compare(_ locked: Enumeration, _ now: Enumeration) {
-        for value in locked.cases {
+    private mutating func compare(_ released: Enumeration, _ now: Enumeration) {
+        for value in released.cases {
             if let moved = now.cases.first(where: { $0.name == value.name }), moved.number != value.number {
                 self.breaksWire(
                     moved.position,
@@ -115,7 +115,7 @@ struct Compatibility {
                 continue
             }
             if same.name != value.name {
-                if locked.cases.contains(where: { $0.name == same.name })
+                if released.cases.contains(where: { $0.name == same.name })
                     || now.cases.contains(where: { $0.name == value.name })
                 {
                     self.breaksWire(
@@ -129,11 +129,11 @@ struct Compatibility {
                 }
             }
         }
-        for value in now.cases where !locked.cases.contains(where: { $0.number == value.number }) {
+        for value in now.cases where !released.cases.contains(where: { $0.number == value.number }) {
             self.addition(value.position, "\(value.name) of \(now.name) is new")
         }
         self.compareReserved(
-            of: now.name, at: now.position, locked: (locked.reservedNumbers, locked.reservedNames),
+            of: now.name, at: now.position, released: (released.reservedNumbers, released.reservedNames),
             now: (now.reservedNumbers, now.reservedNames),
             used: Dictionary(now.cases.map { ($0.number, $0.position) }) { first, _ in first })
     }
@@ -141,27 +141,27 @@ struct Compatibility {
     // MARK: Messages
 
     private mutating func compareMessages() {
-        for locked in self.lock.messages {
-            guard let now = self.schema.message(locked.name) else {
-                self.reportRemoved(locked)
+        for released in self.release.messages {
+            guard let now = self.schema.message(released.name) else {
+                self.reportRemoved(released)
                 continue
             }
-            self.compareFiles(locked.file, now.file, of: now.name, at: now.position)
-            self.compareOptions(locked.fixedOptions, now.fixedOptions, of: now.name, at: now.nativePosition)
-            self.compareFrames(locked, now)
-            self.compareResponses(locked, now)
-            self.compareFields(locked, now)
-            self.compareNativeOrder(locked, now)
-            self.compareInitializers(locked, now)
-            self.compareNewNativeFields(locked, now)
+            self.compareFiles(released.file, now.file, of: now.name, at: now.position)
+            self.compareOptions(released.fixedOptions, now.fixedOptions, of: now.name, at: now.nativePosition)
+            self.compareFrames(released, now)
+            self.compareResponses(released, now)
+            self.compareFields(released, now)
+            self.compareNativeOrder(released, now)
+            self.compareInitializers(released, now)
+            self.compareNewNativeFields(released, now)
             self.compareReserved(
-                of: now.name, at: now.position, locked: (locked.reservedNumbers, locked.reservedNames),
+                of: now.name, at: now.position, released: (released.reservedNumbers, released.reservedNames),
                 now: (now.reservedNumbers, now.reservedNames),
                 used: Dictionary(now.fields.map { ($0.number, $0.numberPosition) }) { first, _ in first })
         }
-        for now in self.schema.messages where self.lock.message(now.name) == nil {
-            let number = now.native.map { Lock.properties($0)[0] } ?? "plain"
-            self.addition(now.position, "\(now.name)\(number == "plain" ? "" : ", \(number),") is new")
+        for now in self.schema.messages where self.release.message(now.name) == nil {
+            let number = now.native?.frame ?? .plain == .plain ? "" : ", \(self.frame(of: now)),"
+            self.addition(now.position, "\(now.name)\(number) is new")
             self.checkNumberIsFree(of: now)
         }
     }
@@ -171,37 +171,37 @@ struct Compatibility {
     /// A request or response can be removed if its field number in the envelope is reserved, so that no other message
     /// uses the number. A message that is part of other messages can be removed together with all fields that contain
     /// it. Other messages, such as messages between nodes and log commands, cannot be removed.
-    private mutating func reportRemoved(_ locked: Message) {
+    private mutating func reportRemoved(_ released: Message) {
         let envelope: (name: String, number: Int)? =
-            switch locked.native?.frame {
-            case .request(let number) where locked.native?.legacy == false: ("Request", number + 20)
-            case .response(let number) where locked.native?.legacy == false: ("Response", number + 20)
+            switch released.native?.frame {
+            case .request(let number) where released.native?.legacy == false: ("Request", number + 20)
+            case .response(let number) where released.native?.legacy == false: ("Response", number + 20)
             default: nil
             }
         if let envelope {
             let reserved = self.schema.message(envelope.name)?.reservedNumbers ?? []
             if reserved.contains(where: { $0.contains(envelope.number) }) {
-                self.removal(locked.position, "\(locked.name) (\(self.frame(of: locked)))")
+                self.removal(released.position, "\(released.name) (\(self.frame(of: released)))")
                 return
             }
             self.breaksWire(
-                locked.position,
-                "\(locked.name) (\(self.frame(of: locked))) was removed; "
+                released.position,
+                "\(released.name) (\(self.frame(of: released))) was removed; "
                     + "add `reserved \(envelope.number)` to \(envelope.name)")
-        } else if locked.native?.frame == .plain || locked.native == nil {
-            if self.isRetired(.message(locked.name)) { return }
-            self.breaksWire(locked.position, "\(locked.name) was removed, but released versions use it")
+        } else if released.native?.frame == .plain || released.native == nil {
+            if self.isRetired(.message(released.name)) { return }
+            self.breaksWire(released.position, "\(released.name) was removed, but released versions use it")
         } else {
             self.breaksWire(
-                locked.position,
-                "\(locked.name) (\(self.frame(of: locked))) was removed, but released versions send it")
+                released.position,
+                "\(released.name) (\(self.frame(of: released))) was removed, but released versions send it")
         }
     }
 
     /// Returns `true` if the released schema has fields of a removed type, and all of these fields were removed too.
     private func isRetired(_ type: FieldType) -> Bool {
         var isUsed = false
-        for message in self.lock.messages {
+        for message in self.release.messages {
             for field in message.fields where field.type == type {
                 isUsed = true
                 guard let now = self.schema.message(message.name) else { continue }
@@ -211,8 +211,8 @@ struct Compatibility {
         return isUsed
     }
 
-    private mutating func compareFrames(_ locked: Message, _ now: Message) {
-        guard let was = locked.native else {
+    private mutating func compareFrames(_ released: Message, _ now: Message) {
+        guard let was = released.native else {
             // The message is new in the dqlite encoding, so released versions misread it only if its number was in use.
             if now.native?.frame ?? .plain != .plain { self.checkNumberIsFree(of: now) }
             return
@@ -220,7 +220,7 @@ struct Compatibility {
         guard let native = now.native else {
             self.breaksWire(
                 now.position,
-                "\(now.name) (\(self.frame(of: locked))) was removed from the dqlite encoding")
+                "\(now.name) (\(self.frame(of: released))) was removed from the dqlite encoding")
             return
         }
         let position = now.nativePosition
@@ -231,7 +231,7 @@ struct Compatibility {
         }
         if was.frame != native.frame || was.legacy != native.legacy {
             self.breaksWire(
-                position, "\(now.name) changed from \(self.frame(of: locked)) to \(self.frame(of: now))")
+                position, "\(now.name) changed from \(self.frame(of: released)) to \(self.frame(of: now))")
             self.checkNumberIsFree(of: now)
         }
         if native.revision < was.revision {
@@ -244,8 +244,8 @@ struct Compatibility {
         compare("slack", "\(was.slack)", "\(native.slack)")
     }
 
-    private mutating func compareResponses(_ locked: Message, _ now: Message) {
-        let was = locked.response
+    private mutating func compareResponses(_ released: Message, _ now: Message) {
+        let was = released.response
         guard was != now.response else { return }
         self.breaksWire(
             now.nativePosition,
@@ -255,8 +255,8 @@ struct Compatibility {
     /// Reports an error if the released schema uses the number of `now` for another message.
     private mutating func checkNumberIsFree(of now: Message) {
         guard let native = now.native, native.frame != .plain else { return }
-        let owner = self.lock.messages.first { locked in
-            locked.native?.frame == native.frame && locked.native?.legacy == native.legacy
+        let owner = self.release.messages.first { released in
+            released.native?.frame == native.frame && released.native?.legacy == native.legacy
         }
         guard let owner, owner.name != now.name else { return }
         self.breaksWire(
@@ -280,10 +280,10 @@ struct Compatibility {
     // MARK: Reserved
 
     private mutating func compareReserved(
-        of name: String, at position: SourcePosition, locked: ([ClosedRange<Int>], [String]),
+        of name: String, at position: SourcePosition, released: ([ClosedRange<Int>], [String]),
         now: ([ClosedRange<Int>], [String]), used: [Int: SourcePosition]
     ) {
-        for range in locked.0 {
+        for range in released.0 {
             let numbers = range.count == 1 ? "\(range.lowerBound)" : "\(range.lowerBound) to \(range.upperBound)"
             if let (number, position) = used.filter({ range.contains($0.key) }).min(by: { $0.key < $1.key }) {
                 self.breaksWire(position, "number \(number) of \(name) is reserved and must not be used")
@@ -291,7 +291,7 @@ struct Compatibility {
                 self.breaksWire(position, "\(name) must keep `reserved \(numbers)`")
             }
         }
-        for reserved in locked.1 where !now.1.contains(reserved) {
+        for reserved in released.1 where !now.1.contains(reserved) {
             self.breaksWire(position, "\(name) must keep `reserved \"\(reserved)\"`")
         }
     }

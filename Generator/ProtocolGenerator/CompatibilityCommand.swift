@@ -11,8 +11,8 @@ struct CompatibilityCommand: ParsableCommand {
             code that uses the generated types, or a removal with `reserved`. A note is an addition.
 
             Fields are matched by number, and messages by name. A field with another name but the same type and form \
-            was renamed, unless the old name still exists. A renamed message counts as removed, so record the lock \
-            after such a rename.
+            was renamed, unless the old name still exists. A renamed message counts as removed, so run \
+            `scripts/check-schema --record` after such a rename.
             """)
 
     @OptionGroup var input: SchemaOptions
@@ -20,23 +20,16 @@ struct CompatibilityCommand: ParsableCommand {
     @Flag(help: "Treat renames and removals as errors.")
     var strict = false
 
-    @Option(help: "The lock file.", completion: .file())
-    var lock = "schema/schema.lock"
+    @Option(help: "The descriptor set of the released schema.", completion: .file())
+    var releasedSet: String
+
+    @Option(help: "The directory of the released schema, for file names in errors.", completion: .directory)
+    var releasedRoot: String
 
     func run() throws {
         let schema = try self.input.schema()
-        guard let text = try? String(contentsOfFile: self.lock, encoding: .utf8) else {
-            FileHandle.standardError.write(
-                Data("\(self.lock):1:1: error: cannot read this file; scripts/check-schema --record writes it\n".utf8))
-            throw ExitCode.failure
-        }
-        let findings: [Compatibility.Finding]
-        do {
-            findings = Compatibility.findings(lock: try LockReader.schema(from: text, name: self.lock), schema: schema)
-        } catch {
-            FileHandle.standardError.write(Data((error.description + "\n").utf8))
-            throw ExitCode.failure
-        }
+        let release = try Schema.read(self.releasedSet, root: self.releasedRoot, isReleased: true)
+        let findings = Compatibility.findings(release: release, schema: schema)
         let report = findings.map { finding in
             let kind =
                 switch finding.severity {
@@ -51,13 +44,9 @@ struct CompatibilityCommand: ParsableCommand {
         let errors = findings.count { $0.severity == .breaksWire || self.strict && $0.severity != .addition }
         guard errors == 0 else {
             FileHandle.standardError.write(
-                Data("\(self.lock): the schema is not compatible with the released protocol\n".utf8))
+                Data("\(self.releasedRoot): the schema is not compatible with the released protocol\n".utf8))
             throw ExitCode.failure
         }
-        if Lock.text(of: schema) == text {
-            print("The schema matches \(self.lock).")
-        } else {
-            print("The schema is compatible with \(self.lock). Record the additions when you release them.")
-        }
+        print("The schema is compatible with \(self.releasedRoot).")
     }
 }

@@ -31,14 +31,17 @@ struct SchemaOptions: ParsableArguments {
     )
     var schemaRoot: String
 
-    /// Reads the schema. If it contains errors, prints them to standard error, one per line, and exits.
-    func schema() throws -> Schema {
-        guard let data = FileManager.default.contents(atPath: self.descriptorSet) else {
-            throw ValidationError("cannot read \(self.descriptorSet)")
+    func schema() throws -> Schema { try Schema.read(self.descriptorSet, root: self.schemaRoot) }
+}
+
+extension Schema {
+    /// Reads the descriptor set at a path. If it contains errors, prints them to standard error, and exits.
+    static func read(_ path: String, root: String, isReleased: Bool = false) throws -> Schema {
+        guard let data = FileManager.default.contents(atPath: path) else {
+            throw ValidationError("cannot read \(path)")
         }
-        let bytes = Array(data)
         do {
-            return try Schema(descriptorSet: bytes, root: self.schemaRoot)
+            return try Schema(descriptorSet: Array(data), root: root, isReleased: isReleased)
         } catch let errors as SchemaErrors {
             FileHandle.standardError.write(Data((errors.description + "\n").utf8))
             throw ExitCode.failure
@@ -69,10 +72,14 @@ struct OutputFolder {
         for url in surplus { try manager.removeItem(at: url) }
         for file in files {
             let url = root.appendingPathComponent(file.path)
-            let data = Data(file.text.utf8)
-            if (try? Data(contentsOf: url)) == data { continue }
             try manager.createDirectory(at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
-            try data.write(to: url)
+            try writeIfChanged(file.text, to: url)
         }
     }
+}
+
+/// Writes a file only if its content changes, so that builds do not treat it as modified.
+func writeIfChanged(_ text: String, to file: URL) throws {
+    if let old = try? Data(contentsOf: file), old == Data(text.utf8) { return }
+    try Data(text.utf8).write(to: file)
 }

@@ -296,7 +296,7 @@ struct NativeField: Hashable {
 }
 
 /// The forms of options.proto, with the same numbers. A field with the form PROTOBUF_ONLY has no `NativeField`.
-enum Form: Int, CaseIterable {
+enum Form: Int {
     case word = 1
     case half
     case short

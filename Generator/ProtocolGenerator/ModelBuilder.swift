@@ -2,7 +2,9 @@ import DqliteWire
 
 extension Schema {
     /// Reads and validates a descriptor set. In errors, `root` precedes the paths of files, unless it is empty.
-    init(descriptorSet bytes: [UInt8], root: String) throws {
+    ///
+    /// - Parameter isReleased: Whether to skip ``Validation``, whose rules may be newer than a release.
+    init(descriptorSet bytes: [UInt8], root: String, isReleased: Bool = false) throws {
         let set = try DescriptorSet(bytes)
         var builder = ModelBuilder(root: root)
         let schema = builder.build(set)
@@ -13,7 +15,7 @@ extension Schema {
             ])
         }
         // Validation needs a complete model.
-        let errors = builder.errors.isEmpty ? Validation.errors(in: schema) : builder.errors
+        let errors = builder.errors.isEmpty && !isReleased ? Validation.errors(in: schema) : builder.errors
         guard errors.isEmpty else { throw SchemaErrors(errors: Array(Set(errors)).sorted()) }
         self = schema
     }
@@ -243,8 +245,8 @@ struct ModelBuilder {
         return result
     }
 
-    /// The lock records these options by name, and the generator reads them by number. If options.proto had other
-    /// numbers, the code would change although the lock does not.
+    /// ``Compatibility`` compares these options by name, and the generator reads them by number. If options.proto had
+    /// other numbers, the code would change without a finding.
     private mutating func checkNumbers(of option: NativeMessage, named: [String: String], at position: SourcePosition) {
         let values: [(name: String, value: String, unset: String)] = [
             ("right", option.right.map { "\($0)".uppercased() } ?? "RIGHT_UNSPECIFIED", "RIGHT_UNSPECIFIED"),

@@ -1,7 +1,7 @@
 import DqliteWire
 
-/// Turns options into text with the help of their own descriptors, so that the lock also records those that are added
-/// later.
+/// Turns options into text with the help of their own descriptors, so that ``Compatibility`` also compares those that
+/// are added later.
 struct OptionReader {
     /// ``Compatibility`` has rules that allow some changes of these. No other option may change.
     private static let withOwnRules: Set<String> = [

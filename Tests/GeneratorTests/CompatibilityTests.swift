@@ -11,7 +11,7 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     /// The replacements in the file.
     var edits: [(old: String, new: String)]
     /// The expected position of the finding: `token` in the only line that contains `line`. If this is `nil`, the
-    /// finding must be in the lock file.
+    /// finding must be in the released schema.
     var at: (line: String, token: String)?
     var finding: String
 
@@ -22,9 +22,9 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     /// Returns an edited copy of the fixture, and the findings from comparing it with the unedited fixture.
     static func findings(after edit: SchemaEdit) throws -> (SchemaCopy, [Compatibility.Finding]) {
         let copy = try SchemaCopy(of: .fixture)
-        let lock = try LockReader.schema(from: Lock.text(of: try copy.schema()), name: "schema/schema.lock")
+        let release = try copy.release()
         for (old, new) in edit.edits { try copy.replace(old, with: new, in: edit.file) }
-        return (copy, Compatibility.findings(lock: lock, schema: try copy.schema()))
+        return (copy, Compatibility.findings(release: release, schema: try copy.schema()))
     }
 
     static func check(_ edit: SchemaEdit, _ severity: Compatibility.Finding.Severity) throws {
@@ -34,7 +34,7 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
         if let (line, token) = edit.at {
             #expect(found.position == (try copy.position(of: token, in: line, of: edit.file)))
         } else {
-            #expect(found.position.file == "schema/schema.lock")
+            #expect(found.position.file == "schema/Released/dqlite/\(edit.file)")
         }
         if severity != .breaksWire {
             #expect(!findings.contains { $0.severity == .breaksWire }, "\(findings.map(\.message))")
@@ -81,25 +81,57 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
 
     // MARK: Changes that a SchemaEdit cannot express
 
-    /// Returns the findings after editing the lock file instead of the schema.
+    /// Returns the findings after editing `value.proto` of the release instead of the schema.
     private func findings(afterReplacing old: String, with new: String) throws -> [Compatibility.Finding] {
-        let schema = try SchemaCopy(of: .fixture).schema()
-        let parts = Lock.text(of: schema).components(separatedBy: old)
-        try #require(parts.count == 2)
-        let lock = try LockReader.schema(from: parts.joined(separator: new), name: "schema/schema.lock")
-        return Compatibility.findings(lock: lock, schema: schema)
+        let copy = try SchemaCopy(of: .fixture)
+        let schema = try copy.schema()
+        try copy.replace(old, with: new, in: "value.proto")
+        return Compatibility.findings(release: try copy.release(), schema: schema)
+    }
+
+    @Test func movingATypeWithinItsFileChangesNothing() throws {
+        let message = """
+            // Ends the session that `session_id` of the envelope names.
+            message CloseSessionRequest {
+              option (schema.native_message) = { protobuf_only: true, answers: "EmptyResponse", right: CONNECT };
+            }
+
+            """
+        let request = "// A request from the client.\n"
+        let edits = [(message, ""), (request, message + request)]
+        let (_, findings) = try Self.findings(
+            after: SchemaEdit(title: "", file: "envelope.proto", edits: edits, finding: ""))
+        #expect(findings == [])
+    }
+
+    @Test func releaseMayBreakTheRulesForSchemas() throws {
+        #expect(try self.findings(afterReplacing: "    // SQLite TEXT.\n", with: "") == [])
+    }
+
+    @Test(arguments: [
+        ("client.proto", "uint64 tail_offset = 4", "(WORD, since 1)"),
+        ("client.proto", "ServerRole role = 2", "(WORD, trailing)"),
+        ("command.proto", "uint32 page_size = 6", "(SHORT, padding 2)"),
+        ("command.proto", "uint64 page_numbers = 7", "(ARRAY, count page_count)"),
+        ("storage.proto", "fixed64 magic = 1", "(WORD, constant 8535558744433258852)"),
+    ])
+    func findingNamesTheOptionsOfAField(file: String, field: String, options: String) throws {
+        let copy = try SchemaCopy(of: .fixture)
+        let schema = try copy.schema()
+        try copy.replace(field, with: "sint32" + field.drop { $0 != " " }, in: file)
+        let findings = Compatibility.findings(release: try copy.release(), schema: schema)
+        #expect(findings.contains { $0.message.hasSuffix("\(options); a field must keep its type") }, "\(findings)")
     }
 
     @Test func removingAReservedNameBreaksWireCompatibility() throws {
-        let line = "    reserved 15\n"
-        let findings = try self.findings(afterReplacing: line, with: line + "    reserved \"uuid\"\n")
+        let line = "  reserved 6 to 8"
+        let findings = try self.findings(afterReplacing: line, with: "  reserved \"uuid\";\n" + line)
         #expect(findings.map(\.severity) == [.breaksWire])
         #expect(findings.first?.message == "Value must keep `reserved \"uuid\"`")
     }
 
     @Test func turningBytesIntoTextBreaksSource() throws {
-        let findings = try self.findings(
-            afterReplacing: "3 bytes text in kind: TEXT, text\n", with: "3 bytes text in kind: TEXT\n")
+        let findings = try self.findings(afterReplacing: ", (schema.text) = true", with: "")
         #expect(findings.map(\.severity) == [.breaksSource])
         #expect(
             findings.first?.message == "field 3 of Value, `text`, has another type in Swift; this breaks source only")
@@ -120,12 +152,12 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     /// and inserting `above` before the oneof.
     private func findingsWithoutWeight(oneof: String, above: String) throws -> [Compatibility.Finding] {
         let copy = try SchemaCopy(of: .fixture)
-        let lock = try LockReader.schema(from: Lock.text(of: try copy.schema()), name: "schema/schema.lock")
+        let release = try copy.release()
         try copy.replace(Self.weightRequest, with: "", in: "client.proto")
         try copy.replace(Self.weightField, with: oneof, in: "envelope.proto")
         let body = "  // The request itself."
         try copy.replace(body, with: above + body, in: "envelope.proto")
-        return Compatibility.findings(lock: lock, schema: try copy.schema())
+        return Compatibility.findings(release: release, schema: try copy.schema())
     }
 
     @Test func removingARequestWithoutReservingItBreaksWireCompatibility() throws {
@@ -151,10 +183,10 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
 
     @Test func renumberingARequestBreaksWireCompatibility() throws {
         let copy = try SchemaCopy(of: .fixture)
-        let lock = try LockReader.schema(from: Lock.text(of: try copy.schema()), name: "schema/schema.lock")
+        let release = try copy.release()
         try copy.replace("{ request: 19, ", with: "{ request: 21, ", in: "client.proto")
         try copy.replace(Self.weightField, with: "    WeightRequest weight = 41;\n", in: "envelope.proto")
-        let findings = Compatibility.findings(lock: lock, schema: try copy.schema())
+        let findings = Compatibility.findings(release: release, schema: try copy.schema())
         let position = try copy.position(of: "option", in: "{ request: 21, ", of: "client.proto")
         #expect(
             findings.contains {
@@ -188,11 +220,11 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
 
     @Test func renamedFileBreaksSource() throws {
         let copy = try SchemaCopy(of: .fixture)
-        let lock = try LockReader.schema(from: Lock.text(of: try copy.schema()), name: "schema/schema.lock")
+        let release = try copy.release()
         let folder = copy.schemaFolder.appending(path: "dqlite")
         try FileManager.default.moveItem(
             at: folder.appending(path: "envelope.proto"), to: folder.appending(path: "frame.proto"))
-        let findings = Compatibility.findings(lock: lock, schema: try copy.schema())
+        let findings = Compatibility.findings(release: release, schema: try copy.schema())
         #expect(findings.allSatisfy { $0.severity == .breaksSource })
         #expect(
             findings.contains { $0.message.hasPrefix("Request moved from dqlite/envelope.proto to dqlite/frame.proto") }

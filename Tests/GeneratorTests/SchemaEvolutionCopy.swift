@@ -71,7 +71,14 @@ final class SchemaCopy {
     }
 
     /// Returns the schema in its current state.
-    func schema() throws -> Schema {
+    func schema() throws -> Schema { try Schema(descriptorSet: self.descriptorSet(), root: "schema") }
+
+    /// Returns the schema in its current state, as if it had been released.
+    func release() throws -> Schema {
+        try Schema(descriptorSet: self.descriptorSet(), root: "schema/Released", isReleased: true)
+    }
+
+    private func descriptorSet() throws -> [UInt8] {
         let set = self.root.appending(path: "schema.binpb")
         let files = try FileManager.default.contentsOfDirectory(atPath: self.schemaFolder.path + "/dqlite")
         let result = try Checkout.run(
@@ -81,7 +88,7 @@ final class SchemaCopy {
             ]
                 + files.filter { $0.hasSuffix(".proto") }.sorted().map { "schema/dqlite/\($0)" }, in: self.root)
         try #require(result.status == 0, "\(result.output)")
-        return try Schema(descriptorSet: Array(Data(contentsOf: set)), root: "schema")
+        return Array(try Data(contentsOf: set))
     }
 }
 

@@ -69,7 +69,7 @@ import Testing
 
     @Test func additionsAreAcceptedAndReported() throws {
         let copy = try self.recordedCopy()
-        #expect(try self.check(copy).output == "The schema matches schema/schema.lock.\n")
+        #expect(try self.check(copy).output == "The schema is compatible with schema/Released.\n")
         try self.grow(copy)
         let result = try self.check(copy)
         #expect(result.status == 0, "\(result.output)")
@@ -81,9 +81,27 @@ import Testing
             let position = try copy.position(of: token, in: line, of: "client.proto")
             #expect(result.output.contains("\(position): note: \(note)\n"), "\(result.output)")
         }
-        #expect(result.output.contains("Record the additions"))
         #expect(try self.check(copy, "--record").status == 0)
-        #expect(try self.check(copy).output == "The schema matches schema/schema.lock.\n")
+        #expect(try self.check(copy).output == "The schema is compatible with schema/Released.\n")
+    }
+
+    @Test func invalidSchemaIsNotRecorded() throws {
+        let copy = try SchemaCopy(of: .fixture)
+        try copy.replace("    // SQLite TEXT.\n", with: "", in: "value.proto")
+        let recording = try self.check(copy, "--record")
+        #expect(recording.status == 1 && recording.output.contains("has no comment"), "\(recording.output)")
+        let result = try self.check(copy)
+        #expect(result.status == 1 && result.output.contains("schema/Released/dqlite is missing"), "\(result.output)")
+    }
+
+    @Test func recordingRemovesTheFilesThatTheSchemaLacks() throws {
+        let copy = try self.recordedCopy()
+        let file = "schema/Released/dqlite/gone.proto"
+        try Data("nonsense".utf8).write(to: copy.root.appending(path: file))
+        let result = try self.check(copy)
+        #expect(result.status == 1 && result.output.contains("\(file):1:1: error: "), "\(result.output)")
+        #expect(try self.check(copy, "--record").status == 0)
+        #expect(try self.check(copy).status == 0)
     }
 
     @Test func incompatibleChangesAreRejected() throws {
@@ -113,7 +131,7 @@ import Testing
     }
 
     /// A rename can hide a reused number, and a released version may still need a removed definition. Therefore,
-    /// `make check-schema` rejects both until the lock records them, so that reviewers see them.
+    /// `make check-schema` rejects both until they are recorded, so that reviewers see them.
     @Test func makeCheckSchemaIsStrict() throws {
         let result = try Checkout.run(["make", "-n", "check-schema"], in: Checkout.root)
         #expect(result.output.contains("scripts/check-schema --strict"), "\(result.output)")
