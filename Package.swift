@@ -27,6 +27,7 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let serviceLifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let swiftProtobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 
 let package = Package(
     name: "swift-dqlite",
@@ -232,8 +233,7 @@ let package = Package(
         .executableTarget(
             name: "codec-benchmark",
             dependencies: [
-                "AllocationCounter", "CDqliteProtocol", "DqliteProtocol", "DqliteWire", "ProtobufOracle",
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                "AllocationCounter", "CDqliteProtocol", "DqliteProtocol", "DqliteWire", "ProtobufOracle", swiftProtobuf,
             ],
             path: "Benchmarks/CodecBenchmark", swiftSettings: settings),
         .executableTarget(
@@ -257,7 +257,7 @@ let package = Package(
         // Generator for the protocol's code and documentation.
         .executableTarget(
             name: "ProtocolGenerator",
-            dependencies: ["DqliteWire", argumentParser],
+            dependencies: ["DqliteWire", argumentParser, swiftProtobuf],
             path: "Generator/ProtocolGenerator", swiftSettings: settings),
 
         // Generator for typed queries. Applications build it too, so it needs no other package.
@@ -355,18 +355,19 @@ let package = Package(
         // The messages in two other protobuf implementations, for comparison in tests and benchmarks.
         .target(
             name: "ProtobufOracle",
-            dependencies: ["CDqliteProtocol", .product(name: "SwiftProtobuf", package: "swift-protobuf")],
+            dependencies: ["CDqliteProtocol", swiftProtobuf],
             path: "Tests/ProtobufOracle", exclude: ["Generated/SHA256SUMS", "Generated/schema.descriptors"]),
         .testTarget(
             name: "DqliteProtocolTests",
             dependencies: [
-                "DqliteFuzzing", "DqliteProtocol", "DqliteWire", "ProtobufOracle", "TestSupport",
-                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+                "DqliteFuzzing", "DqliteProtocol", "DqliteWire", "ProtobufOracle", "TestSupport", swiftProtobuf,
             ],
             exclude: ["Fixtures"], swiftSettings: settings),
         .testTarget(
             name: "GeneratorTests",
-            dependencies: ["DqliteProtocol", "DqliteWire", "GoldenMessages", "ProtocolGenerator", "TestSupport"],
+            dependencies: [
+                "DqliteProtocol", "DqliteWire", "GoldenMessages", "ProtocolGenerator", "TestSupport", swiftProtobuf,
+            ],
             exclude: ["Schema", "SchemaEvolutionProgram.txt"], swiftSettings: settings),
         // Compares inferred types with the results of random statements.
         .executableTarget(

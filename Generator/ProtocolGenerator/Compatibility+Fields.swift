@@ -143,7 +143,8 @@ extension Compatibility {
     mutating func compareNativeOrder(_ released: Message, _ now: Message) {
         // Only one field of a oneof is set, so the fields have no order.
         guard !released.isChoice else { return }
-        let was = released.nativeFields.map(\.number).filter { number in now.nativeFields.contains { $0.number == number }
+        let was = released.nativeFields.map(\.number).filter { number in
+            now.nativeFields.contains { $0.number == number }
         }
         let fields = now.nativeFields.filter { was.contains($0.number) }
         guard let index = fields.indices.first(where: { fields[$0].number != was[$0] }) else { return }

@@ -68,12 +68,14 @@ struct Compatibility {
         for option in Set(released.keys).union(now.keys) where released[option] != now[option] {
             self.breaksWire(
                 position,
-                "the option \(option) of \(name) changed from \(released[option] ?? "none") to \(now[option] ?? "none")")
+                "the option \(option) of \(name) changed from \(released[option] ?? "none") to \(now[option] ?? "none")"
+            )
         }
     }
 
     /// Other languages import a type by its file.
-    private mutating func compareFiles(_ released: String, _ now: String, of name: String, at position: SourcePosition) {
+    private mutating func compareFiles(_ released: String, _ now: String, of name: String, at position: SourcePosition)
+    {
         if released != now { self.breaksSource(position, "\(name) moved from \(released) to \(now)") }
     }
 

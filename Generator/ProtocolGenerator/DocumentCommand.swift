@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import SwiftProtobuf
 
 /// The `document` command, which writes the documentation of the protocol.
 struct DocumentCommand: ParsableCommand {
@@ -30,20 +31,20 @@ extension SchemaOptions {
     /// Returns the forms of the dqlite encoding with their comments. The model does not contain them, because they
     /// describe the schema and are not part of it.
     func forms() throws -> [EnumerationCase] {
-        let bytes = try Array(Data(contentsOf: URL(filePath: self.descriptorSet)))
-        return try DescriptorSet(bytes).forms
+        try DescriptorSet(serializedBytes: Data(contentsOf: URL(filePath: self.descriptorSet))).forms
     }
 }
 
 extension DescriptorSet {
     /// The values of the enumeration `Form`, which any of the files can define.
     var forms: [EnumerationCase] {
-        for file in self.files {
-            guard let index = file.enumerations.firstIndex(where: { $0.name == "Form" }) else { continue }
-            return file.enumerations[index].cases.enumerated().map { place, value in
-                let comment = file.locations[[5, index, 2, place]]?.leadingComment ?? ""
-                let lines = comment.split(separator: "\n").map { $0.drop { $0 == " " } }
-                return EnumerationCase(name: value.name, number: value.number, comment: lines.joined(separator: "\n"))
+        for file in self.file {
+            guard let index = file.enumType.firstIndex(where: { $0.name == "Form" }) else { continue }
+            let locations = file.locations()
+            return file.enumType[index].value.enumerated().map { place, value in
+                let comment = locations[[5, index, 2, place]]?.comment ?? ""
+                let text = comment.split(separator: "\n").map { $0.drop { $0 == " " } }.joined(separator: "\n")
+                return EnumerationCase(name: value.name, number: Int(value.number), comment: text)
             }
         }
         return []

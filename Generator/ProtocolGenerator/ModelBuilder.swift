@@ -1,19 +1,24 @@
 import DqliteWire
+import SwiftProtobuf
 
 extension Schema {
     /// Reads and validates a descriptor set. In errors, `root` precedes the paths of files, unless it is empty.
     ///
     /// - Parameter isReleased: Whether to skip ``Validation``, whose rules may be newer than a release.
     init(descriptorSet bytes: [UInt8], root: String, isReleased: Bool = false) throws {
-        let set = try DescriptorSet(bytes)
+        func failure(_ message: String) -> SchemaErrors {
+            let position = SourcePosition(file: root.isEmpty ? "schema" : root)
+            return SchemaErrors(errors: [SchemaError(position: position, message: message)])
+        }
+        let set: DescriptorSet
+        do {
+            set = try DescriptorSet(serializedBytes: bytes)
+        } catch BinaryDecodingError.invalidUTF8 {
+            throw failure("a comment is not valid UTF-8; save each file of the schema in that encoding")
+        }
         var builder = ModelBuilder(root: root)
         let schema = builder.build(set)
-        guard !schema.files.isEmpty else {
-            let position = SourcePosition(file: root.isEmpty ? "schema" : root)
-            throw SchemaErrors(errors: [
-                SchemaError(position: position, message: "the descriptor set contains no file of the schema")
-            ])
-        }
+        guard !schema.files.isEmpty else { throw failure("the descriptor set contains no file of the schema") }
         // Validation needs a complete model.
         let errors = builder.errors.isEmpty && !isReleased ? Validation.errors(in: schema) : builder.errors
         guard errors.isEmpty else { throw SchemaErrors(errors: Array(Set(errors)).sorted()) }
@@ -37,6 +42,7 @@ struct ModelBuilder {
     let root: String
     private(set) var errors: [SchemaError] = []
     private var file = FileDescriptor()
+    private var locations: [[Int]: SourceLocation] = [:]
     private var options = OptionReader()
     private var package: String { self.file.package }
 
@@ -45,13 +51,14 @@ struct ModelBuilder {
     mutating func build(_ set: DescriptorSet) -> Schema {
         // Files that define options describe the schema and are not part of it.
         let isOfSchema = { (file: FileDescriptor) in
-            file.extensions.isEmpty && !file.name.hasPrefix("google/protobuf/")
+            file.extension.isEmpty && !file.name.hasPrefix("google/protobuf/")
         }
-        let names = Set(set.files.filter(isOfSchema).map(\.name))
+        let names = Set(set.file.filter(isOfSchema).map(\.name))
         var schema = Schema()
         self.options = OptionReader(set)
-        for file in set.files where isOfSchema(file) {
+        for file in set.file where isOfSchema(file) {
             self.file = file
+            self.locations = file.locations()
             schema.files.append(self.build(file, of: names))
         }
         return schema
@@ -63,7 +70,7 @@ struct ModelBuilder {
         result.package = file.package
         result.position = self.position([12])
         result.comment = self.comment([12])
-        result.imports = file.dependencies.filter(names.contains)
+        result.imports = file.dependency.filter(names.contains)
         if file.syntax != "proto3" {
             self.fail(
                 result.position, "the syntax must be proto3, not \(file.syntax.isEmpty ? "proto2" : file.syntax)")
@@ -71,9 +78,9 @@ struct ModelBuilder {
         if file.package != "dqlite" {
             self.fail(self.position([2]), "the package must be dqlite, not \"\(file.package)\"")
         }
-        if file.serviceCount > 0 { self.fail(self.position([6, 0]), "services are not supported") }
-        for (index, message) in file.messages.enumerated() { self.add(message, path: [4, index], to: &result) }
-        for (index, enumeration) in file.enumerations.enumerated() {
+        if !file.service.isEmpty { self.fail(self.position([6, 0]), "services are not supported") }
+        for (index, message) in file.messageType.enumerated() { self.add(message, path: [4, index], to: &result) }
+        for (index, enumeration) in file.enumType.enumerated() {
             result.enumerations.append(self.build(enumeration, path: [5, index]))
         }
         return result
@@ -82,11 +89,11 @@ struct ModelBuilder {
     /// Adds a message, and the types that it declares.
     private mutating func add(_ message: MessageDescriptor, path: [Int], to file: inout SchemaFile) {
         file.messages.append(self.build(message, path: path))
-        for (index, var nested) in message.nestedMessages.enumerated() where !nested.isMapEntry {
+        for (index, var nested) in message.nestedType.enumerated() where !nested.options.mapEntry {
             nested.name = "\(message.name).\(nested.name)"
             self.add(nested, path: path + [3, index], to: &file)
         }
-        for (index, var nested) in message.enumerations.enumerated() {
+        for (index, var nested) in message.enumType.enumerated() {
             nested.name = "\(message.name).\(nested.name)"
             file.enumerations.append(self.build(nested, path: path + [4, index]))
         }
@@ -96,30 +103,32 @@ struct ModelBuilder {
         var result = Message()
         result.name = message.name
         result.file = self.file.name
-        result.fixedOptions = self.options.fixedOptions(in: message.allOptions, of: "MessageOptions")
+        result.fixedOptions = self.options.fixedOptions(in: message.options)
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
-        result.reservedNumbers = message.reservedRanges
-        result.reservedNames = message.reservedNames
-        if message.extensionRangeCount > 0 { self.fail(result.position, "extensions are not supported") }
+        // The end of a message's range is exclusive, unlike that of an enumeration's range.
+        result.reservedNumbers = message.reservedRange.map { Int($0.start)...Int(max($0.start, $0.end - 1)) }
+        result.reservedNames = message.reservedName
+        if !message.extensionRange.isEmpty { self.fail(result.position, "extensions are not supported") }
         result.nativePosition = self.position(path + [7, Option.nativeMessage], or: path + [1])
-        if let bytes = message.options[Option.nativeMessage] {
+        let custom = CustomOptions(message.options.unknownFields)
+        if let bytes = custom.messages[Option.nativeMessage] {
             let option: NativeMessage = self.nativeMessage(bytes, at: result.nativePosition)
             self.checkNumbers(of: option, named: result.fixedOptions, at: result.nativePosition)
             result.nativeOption = option
         }
-        if let bytes = message.options[Option.critical] {
+        if let bytes = custom.messages[Option.critical] {
             result.criticalFields = self.fieldRange(bytes, at: self.position(path + [7, Option.critical]))
         }
-        for (index, name) in message.oneofs.enumerated() {
-            let isSynthetic = message.fields.contains { $0.isProto3Optional && $0.oneofIndex == index }
+        for (index, oneof) in message.oneofDecl.enumerated() {
+            let isSynthetic = message.field.contains { $0.proto3Optional && $0.oneofIndex == index }
             guard !isSynthetic else { continue }
             let path = path + [8, index]
             result.oneofs.append(
-                Oneof(name: name, comment: self.comment(path), position: self.position(path + [1], or: path)))
+                Oneof(name: oneof.name, comment: self.comment(path), position: self.position(path + [1], or: path)))
         }
-        let mapEntries = Set(message.nestedMessages.filter(\.isMapEntry).map(\.name))
-        for (index, field) in message.fields.enumerated() {
+        let mapEntries = Set(message.nestedType.filter(\.options.mapEntry).map(\.name))
+        for (index, field) in message.field.enumerated() {
             guard let field = self.build(field, path: path + [2, index], mapEntries: mapEntries) else { continue }
             result.fields.append(field)
             guard case .message = field.type, result.criticalFields?.contains(field.number) == true, !field.isOptional,
@@ -136,28 +145,29 @@ struct ModelBuilder {
     private mutating func build(_ field: FieldDescriptor, path: [Int], mapEntries: Set<String>) -> Field? {
         var result = Field()
         result.name = field.name
-        result.number = field.number
+        result.number = Int(field.number)
         result.comment = self.comment(path)
-        result.isRepeated = field.isRepeated
-        result.fixedOptions = self.options.fixedOptions(in: field.allOptions, of: "FieldOptions")
-        result.isOptional = field.isProto3Optional
-        result.oneof = field.isProto3Optional ? nil : field.oneofIndex
+        result.isRepeated = field.label == .repeated
+        result.fixedOptions = self.options.fixedOptions(in: field.options)
+        result.isOptional = field.proto3Optional
+        result.oneof = field.hasOneofIndex && !field.proto3Optional ? Int(field.oneofIndex) : nil
         result.position = self.position(path + [1], or: path)
         result.numberPosition = self.position(path + [3], or: path)
         result.typePosition = self.position(path + [5], or: path + [6])
         result.nativePosition = self.position(path + [8, Option.native], or: path + [1])
-        if field.isRequired {
+        if field.label == .required {
             self.fail(self.position(path + [4], or: path), "`required` is not supported")
             return nil
         }
         guard let type = self.type(of: field, path: path, mapEntries: mapEntries) else { return nil }
         result.type = type
-        if field.packed == false {
+        if field.options.hasPacked, !field.options.packed {
             self.fail(self.position(path + [8, 2], or: path), "repeated numbers are always packed; remove the option")
         }
-        result.isText = field.flags[Option.text, default: 0] != 0
-        result.isUnit = field.flags[Option.unit, default: 0] != 0
-        if let bytes = field.options[Option.native] {
+        let custom = CustomOptions(field.options.unknownFields)
+        result.isText = custom.flags[Option.text] == true
+        result.isUnit = custom.flags[Option.unit] == true
+        if let bytes = custom.messages[Option.native] {
             result.native = self.nativeField(bytes, at: result.nativePosition)
         }
         return result
@@ -166,7 +176,7 @@ struct ModelBuilder {
     private mutating func type(of field: FieldDescriptor, path: [Int], mapEntries: Set<String>) -> FieldType? {
         let position = self.position(path + [5], or: path + [6])
         switch field.type {
-        case 11, 14:
+        case .message, .enum:
             let prefix = ".\(self.package)."
             guard field.typeName.hasPrefix(prefix) else {
                 self.fail(position, "\(field.typeName.dropFirst()) is not a type of the schema")
@@ -179,12 +189,12 @@ struct ModelBuilder {
                     "maps are not supported; use a repeated message with a key and a value")
                 return nil
             }
-            return field.type == 11 ? .message(name) : .enumeration(name)
-        case 10:
+            return field.type == .message ? .message(name) : .enumeration(name)
+        case .group:
             self.fail(position, "groups are not supported")
             return nil
         default:
-            guard let type = ScalarType(rawValue: field.type) else {
+            guard let type = ScalarType(rawValue: field.type.rawValue) else {
                 self.fail(position, "type \(field.type) is not supported")
                 return nil
             }
@@ -198,14 +208,16 @@ struct ModelBuilder {
         result.file = self.file.name
         result.comment = self.comment(path)
         result.position = self.position(path + [1], or: path)
-        result.reservedNumbers = enumeration.reservedRanges
-        result.reservedNames = enumeration.reservedNames
-        if enumeration.allowsAlias { self.fail(result.position, "aliases of enumeration values are not supported") }
-        for (index, value) in enumeration.cases.enumerated() {
+        result.reservedNumbers = enumeration.reservedRange.map { Int($0.start)...Int(max($0.start, $0.end)) }
+        result.reservedNames = enumeration.reservedName
+        if enumeration.options.allowAlias {
+            self.fail(result.position, "aliases of enumeration values are not supported")
+        }
+        for (index, value) in enumeration.value.enumerated() {
             let path = path + [2, index]
             result.cases.append(
                 EnumerationCase(
-                    name: value.name, number: value.number, comment: self.comment(path),
+                    name: value.name, number: Int(value.number), comment: self.comment(path),
                     position: self.position(path + [1], or: path)))
         }
         return result
@@ -335,13 +347,15 @@ struct ModelBuilder {
 
     private func position(_ path: [Int], or fallback: [Int] = []) -> SourcePosition {
         let name = self.root.isEmpty ? self.file.name : "\(self.root)/\(self.file.name)"
-        let location = self.file.locations[path] ?? self.file.locations[fallback] ?? SourceLocation(line: 1, column: 1)
-        return SourcePosition(file: name, line: location.line, column: location.column)
+        guard let span = (self.locations[path] ?? self.locations[fallback])?.span, span.count >= 2 else {
+            return SourcePosition(file: name)
+        }
+        return SourcePosition(file: name, line: Int(span[0]) + 1, column: Int(span[1]) + 1)
     }
 
     /// Returns the comment above an element, without the space after `//`.
     private func comment(_ path: [Int]) -> String {
-        guard let text = self.file.locations[path]?.leadingComment, !text.isEmpty else { return "" }
+        guard let text = self.locations[path]?.comment, !text.isEmpty else { return "" }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             String(line.hasPrefix(" ") ? line.dropFirst() : line)
         }

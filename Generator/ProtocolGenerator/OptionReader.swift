@@ -1,4 +1,5 @@
 import DqliteWire
+import SwiftProtobuf
 
 /// Turns options into text with the help of their own descriptors, so that ``Compatibility`` also compares those that
 /// are added later.
@@ -17,26 +18,25 @@ struct OptionReader {
     private var enumerations: [String: EnumerationDescriptor] = [:]
 
     init(_ set: DescriptorSet = DescriptorSet()) {
-        for file in set.files {
-            for message in file.messages {
-                self.fields[".\(file.package).\(message.name)", default: []] += message.fields
+        for file in set.file {
+            for message in file.messageType {
+                self.fields[".\(file.package).\(message.name)", default: []] += message.field
             }
-            for enumeration in file.enumerations {
+            for enumeration in file.enumType {
                 self.enumerations[".\(file.package).\(enumeration.name)"] = enumeration
             }
-            for field in file.extensions { self.fields[field.extendee, default: []].append(field) }
+            for field in file.extension { self.fields[field.extendee, default: []].append(field) }
         }
     }
 
     /// Returns the values of the options that must not change, by name.
-    ///
-    /// - Parameter type: The name of the message in `descriptor.proto` that the bytes encode.
-    func fixedOptions(in bytes: [UInt8], of type: String) -> [String: String] {
+    func fixedOptions<Options: SwiftProtobuf.Message>(in options: Options) -> [String: String] {
         var values: [String: String] = [:]
-        bytes.withUnsafeBytes { bytes in
+        // The options were decoded before, so neither step can fail.
+        let bytes: [UInt8]? = try? options.serializedBytes(partial: true)
+        bytes?.withUnsafeBytes { bytes in
             var reader = ProtobufReader(bytes, message: "Options")
-            // The bytes were decoded before.
-            try? self.read(&reader, of: ".google.protobuf." + type, prefix: "", into: &values)
+            try? self.read(&reader, of: "." + Options.protoMessageName, prefix: "", into: &values)
         }
         return values.filter { !Self.withOwnRules.contains($0.key) }
     }
@@ -45,7 +45,7 @@ struct OptionReader {
         _ reader: inout ProtobufReader, of type: String, prefix: String, into values: inout [String: String]
     ) throws(WireError) {
         while let key = try reader.nextKey() {
-            let field = self.fields[type]?.first { $0.number == key >> 3 } ?? FieldDescriptor(name: "\(key >> 3)")
+            let field = self.fields[type]?.first { $0.number == key >> 3 } ?? .with { $0.name = "\(key >> 3)" }
             let value: String
             switch key & 7 {
             case 2 where self.fields[field.typeName] != nil:
@@ -57,8 +57,8 @@ struct OptionReader {
             case 5: value = "\(try reader.fixed32())"
             default:
                 let number = try reader.varint()
-                let name = self.enumerations[field.typeName]?.cases.first { $0.number == number }?.name
-                value = name ?? (field.type == ScalarType.bool.rawValue ? "\(number != 0)" : "\(number)")
+                let name = self.enumerations[field.typeName]?.value.first { $0.number == number }?.name
+                value = name ?? (field.type == .bool ? "\(number != 0)" : "\(number)")
             }
             values[prefix + field.name] = (values[prefix + field.name].map { $0 + " " } ?? "") + value
         }

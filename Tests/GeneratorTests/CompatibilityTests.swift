@@ -131,7 +131,8 @@ struct SchemaEdit: CustomTestStringConvertible, Sendable {
     }
 
     @Test func turningBytesIntoTextBreaksSource() throws {
-        let findings = try self.findings(afterReplacing: ", (schema.text) = true", with: "")
+        let field = "bytes text = 3 [(schema.native) = { form: TEXT }"
+        let findings = try self.findings(afterReplacing: field + ", (schema.text) = true", with: field)
         #expect(findings.map(\.severity) == [.breaksSource])
         #expect(
             findings.first?.message == "field 3 of Value, `text`, has another type in Swift; this breaks source only")

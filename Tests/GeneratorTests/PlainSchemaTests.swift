@@ -2,6 +2,8 @@ import Foundation
 import TestTraits
 import Testing
 
+import struct SwiftProtobuf.Google_Protobuf_FileDescriptorSet
+
 @testable import ProtocolGenerator
 
 @Suite(.exclusive, .realTime("protoc")) struct PlainSchemaTests {
@@ -30,7 +32,8 @@ import Testing
         try #require(result.status == 0, "\(result.output)")
         // The plain schema lacks options that the generator requires, so build the model without checking for them.
         var builder = ModelBuilder(root: "plain")
-        let plain = builder.build(try DescriptorSet(Array(Data(contentsOf: folder.appending(path: "plain.binpb")))))
+        let bytes = try Data(contentsOf: folder.appending(path: "plain.binpb"))
+        let plain = builder.build(try DescriptorSet(serializedBytes: bytes))
         #expect(builder.errors == [])
         #expect(plain.files.map(\.path) == schema.files.map(\.path))
         #expect(plain.files.map(\.comment) == schema.files.map(\.comment))
@@ -107,11 +110,11 @@ import Testing
 
     @Test func descriptorSetHasNoSourceInformation() throws {
         let url = Checkout.root.appending(path: "schema/Generated/dqlite.binpb")
-        let set = try DescriptorSet(Array(Data(contentsOf: url)))
-        #expect(!set.files.isEmpty)
-        for file in set.files {
+        let set = try DescriptorSet(serializedBytes: Data(contentsOf: url))
+        #expect(!set.file.isEmpty)
+        for file in set.file {
             #expect(
-                file.locations.isEmpty && file.name.hasPrefix("dqlite/") && file.extensions.isEmpty, "\(file.name)")
+                !file.hasSourceCodeInfo && file.name.hasPrefix("dqlite/") && file.extension.isEmpty, "\(file.name)")
         }
     }
 

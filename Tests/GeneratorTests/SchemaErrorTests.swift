@@ -415,6 +415,13 @@ import Testing
         #expect(schema.message("OpenRequest")?.native?.frame == .request(3))
     }
 
+    @Test func commentInAnotherEncodingIsRejected() throws {
+        var bytes = try SchemaFixture("// Cafe.\nmessage A {}").descriptorSet()
+        bytes[try #require(bytes.firstRange(of: Array("Cafe".utf8))).upperBound - 1] = 0xe9
+        let errors = #expect(throws: SchemaErrors.self) { try Schema(descriptorSet: bytes, root: "schema") }
+        #expect(errors?.description.contains("a comment is not valid UTF-8") == true)
+    }
+
     @Test func truncatedDescriptorSetIsRejected() throws {
         let bytes = try SchemaFixture("// A.\nmessage A {}").descriptorSet()
         #expect(throws: (any Error).self) { try Schema(descriptorSet: Array(bytes.dropLast(3)), root: "schema") }
