@@ -27,9 +27,11 @@ struct CompatibilityCommand: ParsableCommand {
     var releasedRoot: String
 
     func run() throws {
-        let schema = try self.input.schema()
-        let release = try Schema.read(self.releasedSet, root: self.releasedRoot, isReleased: true)
-        let findings = Compatibility.findings(release: release, schema: schema)
+        let findings = try printingSchemaErrors {
+            let schema = try Schema(contentsOf: self.input.descriptorSet, root: self.input.schemaRoot)
+            let release = try Schema(contentsOf: self.releasedSet, root: self.releasedRoot, isReleased: true)
+            return Compatibility.findings(release: release, schema: schema)
+        }
         let report = findings.map { finding in
             let kind =
                 switch finding.severity {

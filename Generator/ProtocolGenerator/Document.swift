@@ -2,13 +2,9 @@
 ///
 /// Each line `{{NAME ARGUMENT}}` of the template is replaced. ``expansion(of:)`` lists the possible names.
 struct Document {
-    let schema: Schema
     let tables: DocumentTables
 
-    init(schema: Schema, forms: [EnumerationCase]) {
-        self.schema = schema
-        self.tables = DocumentTables(schema: schema, forms: forms)
-    }
+    init(schema: Schema) { self.tables = DocumentTables(schema: schema) }
 
     /// Returns the document. Errors contain `name` as the name of the template.
     func text(template: String, name: String) throws(SchemaErrors) -> String {

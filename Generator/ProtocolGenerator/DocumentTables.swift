@@ -1,8 +1,6 @@
 /// Generates the tables and sections of the documentation from the schema.
 struct DocumentTables {
     let schema: Schema
-    /// The forms of options.proto with their comments.
-    let forms: [EnumerationCase]
 
     private static let separator = " · "
 
@@ -11,7 +9,7 @@ struct DocumentTables {
     /// Returns a table of the forms.
     func formTable() -> [String] {
         ["| Form | Bytes |", "| --- | --- |"]
-            + self.forms.filter { $0.number != 0 }.map { "| `\($0.name)` | \(Self.cell($0.comment)) |" }
+            + self.schema.forms.filter { $0.number != 0 }.map { "| `\($0.name)` | \(Self.cell($0.comment)) |" }
     }
 
     /// Returns a table of the type codes of values.

@@ -1,19 +1,39 @@
 import ArgumentParser
 import Foundation
 
-/// The `generate` command, which writes the Swift sources.
+/// The `generate` command. It writes all outputs in one run, because reading the schema takes most of the time.
 struct GenerateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "generate", abstract: "Writes the Swift types and their encoders and decoders.")
+        commandName: "generate", abstract: "Writes the Swift code, the plain schema, and the documentation.")
 
     @OptionGroup var input: SchemaOptions
 
-    @Option(name: .customLong("swift-output"), help: "The directory for the Swift sources.", completion: .directory)
+    @Option(help: "The directory for the Swift sources.", completion: .directory)
     var swiftOutput: String
 
+    @Option(help: "The directory for the schema without custom options, for other languages.", completion: .directory)
+    var plainOutput: String?
+
+    @Option(help: "The file for the documentation, whose template is protocol.md.in.", completion: .file())
+    var documentOutput: String?
+
     func run() throws {
-        let schema = try self.input.schema()
-        try OutputFolder(path: self.swiftOutput).replace(with: SwiftGenerator(schema: schema).files(), ending: ".swift")
+        try printingSchemaErrors {
+            let schema = try Schema(contentsOf: self.input.descriptorSet, root: self.input.schemaRoot)
+            let sources = SwiftGenerator(schema: schema).files()
+            try OutputFolder(path: self.swiftOutput).replace(with: sources, ending: ".swift")
+            if let folder = self.plainOutput {
+                try OutputFolder(path: folder).replace(with: PlainSchema(schema: schema).files, ending: ".proto")
+                let list = schema.clientPaths.sorted().map { $0 + "\n" }.joined()
+                try writeIfChanged(list, to: URL(filePath: folder).appending(path: "client-files.txt"))
+            }
+            if let file = self.documentOutput {
+                let name = "\(self.input.schemaRoot)/protocol.md.in"
+                let template = try String(contentsOfFile: name, encoding: .utf8)
+                let text = try Document(schema: schema).text(template: template, name: name)
+                try writeIfChanged(text, to: URL(filePath: file))
+            }
+        }
     }
 }
 
@@ -30,22 +50,25 @@ struct SchemaOptions: ParsableArguments {
         completion: .directory
     )
     var schemaRoot: String
-
-    func schema() throws -> Schema { try Schema.read(self.descriptorSet, root: self.schemaRoot) }
 }
 
 extension Schema {
-    /// Reads the descriptor set at a path. If it contains errors, prints them to standard error, and exits.
-    static func read(_ path: String, root: String, isReleased: Bool = false) throws -> Schema {
+    /// Reads the descriptor set in a file.
+    init(contentsOf path: String, root: String, isReleased: Bool = false) throws {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw ValidationError("cannot read \(path)")
         }
-        do {
-            return try Schema(descriptorSet: Array(data), root: root, isReleased: isReleased)
-        } catch let errors as SchemaErrors {
-            FileHandle.standardError.write(Data((errors.description + "\n").utf8))
-            throw ExitCode.failure
-        }
+        try self.init(descriptorSet: Array(data), root: root, isReleased: isReleased)
+    }
+}
+
+/// Runs `body`. If it finds errors in the schema, prints them to standard error, one per line, and exits.
+func printingSchemaErrors<Value>(_ body: () throws -> Value) throws -> Value {
+    do {
+        return try body()
+    } catch let errors as SchemaErrors {
+        FileHandle.standardError.write(Data((errors.description + "\n").utf8))
+        throw ExitCode.failure
     }
 }
 
@@ -79,7 +102,7 @@ struct OutputFolder {
 }
 
 /// Writes a file only if its content changes, so that builds do not treat it as modified.
-func writeIfChanged(_ text: String, to file: URL) throws {
+private func writeIfChanged(_ text: String, to file: URL) throws {
     if let old = try? Data(contentsOf: file), old == Data(text.utf8) { return }
     try Data(text.utf8).write(to: file)
 }

@@ -6,5 +6,5 @@ struct GeneratorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ProtocolGenerator",
         abstract: "Generates code and documentation from the schema of the protocol.",
-        subcommands: [GenerateCommand.self, PlainSchemaCommand.self, CompatibilityCommand.self, DocumentCommand.self])
+        subcommands: [GenerateCommand.self, CompatibilityCommand.self])
 }

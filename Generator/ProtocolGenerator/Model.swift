@@ -3,6 +3,8 @@
 /// Everything is in source order, and files are in the order of their dependencies, as protoc writes them.
 struct Schema {
     var files: [SchemaFile] = []
+    /// The values of the enumeration `Form` in options.proto, for the documentation.
+    var forms: [EnumerationCase] = []
 
     var messages: [Message] { self.files.flatMap(\.messages) }
     var enumerations: [Enumeration] { self.files.flatMap(\.enumerations) }

@@ -50,16 +50,18 @@ struct ModelBuilder {
 
     mutating func build(_ set: DescriptorSet) -> Schema {
         // Files that define options describe the schema and are not part of it.
-        let isOfSchema = { (file: FileDescriptor) in
-            file.extension.isEmpty && !file.name.hasPrefix("google/protobuf/")
-        }
-        let names = Set(set.file.filter(isOfSchema).map(\.name))
+        let files = set.file.filter { !$0.name.hasPrefix("google/protobuf/") }
+        let names = Set(files.filter(\.extension.isEmpty).map(\.name))
         var schema = Schema()
         self.options = OptionReader(set)
-        for file in set.file where isOfSchema(file) {
+        for file in files {
             self.file = file
             self.locations = file.locations()
-            schema.files.append(self.build(file, of: names))
+            if names.contains(file.name) {
+                schema.files.append(self.build(file, of: names))
+            } else if let index = file.enumType.firstIndex(where: { $0.name == "Form" }) {
+                schema.forms = self.build(file.enumType[index], path: [5, index]).cases
+            }
         }
         return schema
     }

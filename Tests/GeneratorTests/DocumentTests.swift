@@ -135,7 +135,7 @@ import Testing
     }
 
     @Test func unknownDirectiveIsAnError() throws {
-        let document = Document(schema: try SchemaCopy().schema(), forms: [])
+        let document = Document(schema: try SchemaCopy().schema())
         let error = #expect(throws: SchemaErrors.self) {
             try document.text(template: "# Title\n\n{{types nothing}}\n", name: "protocol.md.in")
         }
