@@ -133,9 +133,12 @@ import Testing
             let command = ["verify", "--members", cluster.addresses[0]]
             let intact = try await Tool.run(command)
             #expect(intact.status == 0 && intact.output.hasPrefix("2 databases are intact and equal on 3 nodes"))
+            // The node could otherwise repair itself before the command asks for its report, which is then clean.
+            cluster.nodes.disconnect(2)
             try RepairCluster.changeValue(in: file)
             let damaged = try await Tool.run(command)
-            #expect(damaged.status == 1 && damaged.output.hasPrefix("node 2 at \(cluster.addresses[1]) "))
+            #expect(damaged.status == 1 && damaged.output.hasPrefix("node 2 at \(cluster.addresses[1]) "), "\(damaged)")
+            cluster.nodes.reconnect(2)
             try await cluster.waitForRepair()
             try await cluster.waitUntilHealthy()
         }
