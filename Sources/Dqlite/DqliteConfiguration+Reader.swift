@@ -9,7 +9,8 @@
         /// `DQLITE_TLS_CERTIFICATE`. A list can be an array. `data` is required, so that a wrong scope does not create
         /// an empty database.
         ///
-        /// The first provider that has a setting wins, but `memberCount` can come from a later one than `members`.
+        /// The first provider that has a key wins. Two keys for one setting are an error, even in different providers.
+        /// Examples are `join` and `members`, `secret` and `secretFile`, and two spellings with different values.
         ///
         /// If a value is invalid, ``DqliteDatabase/run()`` fails, and names its variable.
         ///
@@ -17,10 +18,9 @@
         public init(reader: ConfigReader) {
             let snapshot: ConfigSnapshotReader = reader.snapshot()
             let provided = ProvidedSettings { name, isSecret in
-                let key = ConfigKey(name.split(separator: ".").map { String($0) })
-                return snapshot.text(of: key, isSecret).map { ($0, reader.provider(of: key)) }
+                snapshot.text(of: ConfigKey(name.split(separator: ".").map { String($0) }), isSecret)
             }
-            self.init(variables: [:], fallbacks: provided.sources)
+            self.init(variables: provided.variables)
             self.problem = provided.problem ?? self.problem
             guard self.problem == nil else { return }
             if !provided.has("DQLITE_DATA") {
@@ -29,23 +29,6 @@
                     scope, such as config.scoped(to: "dqlite")
                     """
             }
-        }
-    }
-
-    extension ConfigReader {
-        /// Returns the position of the first provider that has a key.
-        ///
-        /// Some settings have several keys, and a reader has no API that tells which of them comes first. If a version
-        /// of the library stores its providers elsewhere, this returns 0, and two values for a setting are an error.
-        fileprivate func provider(of key: ConfigKey) -> Int {
-            let mirror = Mirror(reflecting: self)
-            let providers = mirror.descendant("storage", "provider", "storage", "providers") as? [any ConfigProvider]
-            let scope = mirror.descendant("keyPrefix") as? AbsoluteConfigKey
-            let whole: AbsoluteConfigKey = scope?.appending(key) ?? AbsoluteConfigKey(key)
-            return providers?.firstIndex { provider in
-                // A value of another type causes an error.
-                do { return try provider.value(forKey: whole, type: .string).value != nil } catch { return true }
-            } ?? 0
         }
     }
 

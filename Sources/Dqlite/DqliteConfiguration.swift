@@ -83,10 +83,10 @@ public struct DqliteConfiguration: Sendable {
     /// If the file is invalid, ``DqliteDatabase/run()`` fails and says why.
     public static func file(_ path: String) -> DqliteConfiguration { Self(variables: [:], file: path) }
 
-    init(variables: [String: String], fallbacks: [[String: String]] = [], file: String? = nil) {
+    init(variables: [String: String], file: String? = nil) {
         self.init()
         do {
-            let settings = try NodeSettings(self.node).reading(variables: variables, fallbacks: fallbacks, file: file)
+            let settings = try NodeSettings(self.node).reading(variables: variables, file: file)
             self.node = settings.node
             self.callTimeout = settings.callTimeout
             self.settings = settings

@@ -1,46 +1,37 @@
 import DqliteNode
 
-/// The values that the providers of swift-configuration have for the settings.
+/// The values that a reader of swift-configuration has for the settings.
+///
+/// A reader does not say which of its providers has a key. So if two keys answer one question, neither can win.
 struct ProvidedSettings {
-    /// The variables of each provider, by its position.
-    private var providers: [Int: [String: String]] = [:]
+    private(set) var variables: [String: String] = [:]
     /// The reason why the values cannot be used, or `nil`.
     private(set) var problem: String?
 
-    /// - Parameter find: Returns the first value of a key, and the position of its provider.
-    init(find: (_ key: String, _ isSecret: Bool) -> (text: String, provider: Int)?) {
+    /// - Parameter find: Returns the value of a key.
+    init(find: (_ key: String, _ isSecret: Bool) -> String?) {
         for variable in Setting.all.map(\.variable) {
             for key in Self.keys(of: variable) {
-                guard let (text, provider) = find(key, variable.hasSuffix("_SECRET")),
-                    let other = self.providers[provider, default: [:]].updateValue(text, forKey: variable),
-                    other != text
+                guard let text = find(key, variable.hasSuffix("_SECRET")),
+                    let other = self.variables.updateValue(text, forKey: variable), other != text
                 else { continue }
                 self.problem = "the ConfigReader has two values for \(variable); remove one of them"
             }
         }
+        for secret in ["DQLITE_SECRET", "DQLITE_PREVIOUS_SECRET"] where self.has(secret) && self.has(secret + "_FILE") {
+            self.problem = "the ConfigReader has values for \(secret) and \(secret)_FILE; remove one of them"
+        }
         // A reader cannot list its keys, so ask for the likely mistakes whose only effect is a leak or a lost backup.
-        for setting in Setting.safeguards where self.provider(of: setting.variable) == nil {
+        for setting in Setting.safeguards where self.variables[setting.variable] == nil {
             let keys: [String] = Self.keys(of: setting.variable)
             let others = [setting.property, setting.name, setting.name.replacing("-", with: "_")].compactMap(\.self)
             guard let wrong = others.first(where: { !keys.contains($0) && find($0, true) != nil }) else { continue }
             self.problem = #"the key "\#(wrong)" of the ConfigReader is not a setting; rename it to "\#(keys[0])""#
         }
-        // A reader lets one provider override only the members, and keeps their number.
-        if let count = self.provider(of: "DQLITE_MEMBER_COUNT"), let members = self.provider(of: "DQLITE_MEMBERS"),
-            members < count
-        {
-            let text: String? = self.providers[count]?.removeValue(forKey: "DQLITE_MEMBER_COUNT")
-            self.providers[members]?["DQLITE_MEMBER_COUNT"] = text
-        }
     }
 
-    /// The variables of the providers, in their order.
-    var sources: [[String: String]] { self.providers.sorted { $0.key < $1.key }.map(\.value) }
-
-    /// Returns `true` if a provider has a value that is not empty.
-    func has(_ variable: String) -> Bool { self.providers.values.contains { $0[variable]?.isEmpty == false } }
-
-    private func provider(of variable: String) -> Int? { self.providers.first { $0.value[variable] != nil }?.key }
+    /// Returns `true` if the reader has a value that is not empty.
+    func has(_ variable: String) -> Bool { self.variables[variable]?.isEmpty == false }
 
     private static func keys(of variable: String) -> [String] {
         let words: [Substring] = variable.dropFirst("DQLITE_".count).split(separator: "_")

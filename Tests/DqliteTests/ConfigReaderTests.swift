@@ -34,11 +34,13 @@
             #expect(configuration.node.weight == 7 && configuration.node.dataDirectory == "notes")
         }
 
-        @Test func firstProviderWinsWhateverTheSpelling() {
+        @Test func twoSpellingsWithDifferentValuesAreAnError() {
             let file = InMemoryProvider(values: ["dqlite.data": "notes", "dqlite.s3Region": "file"])
-            let variables = EnvironmentVariablesProvider(environmentVariables: ["DQLITE_S3_REGION": "variable"])
-            #expect(self.read(variables, file).node.continuousBackup.s3.region == "variable")
-            #expect(self.read(file, variables).node.continuousBackup.s3.region == "file")
+            let variables = EnvironmentVariablesProvider(environmentVariables: [
+                "DQLITE_DATA": "notes", "DQLITE_S3_REGION": "variable",
+            ])
+            #expect(self.read(variables).node.continuousBackup.s3.region == "variable")
+            #expect(self.read(variables, file).problem?.contains("two values for DQLITE_S3_REGION") == true)
         }
 
         /// swift-configuration derives the names of variables from the keys.

@@ -3,22 +3,21 @@ import Testing
 
 @testable import Dqlite
 
-/// Tests the order of the providers without the trait `ConfigurationSupport`.
+/// Tests the keys of a reader without the trait `ConfigurationSupport`.
 @Suite(.exclusive) struct ProvidedSettingsTests {
     private func read(_ providers: [String: String]...) -> DqliteConfiguration {
-        let provided = ProvidedSettings { key, _ in
-            providers.firstIndex { $0[key] != nil }.map { (providers[$0][key]!, $0) }
-        }
-        var configuration = DqliteConfiguration(variables: [:], fallbacks: provided.sources)
+        let provided = ProvidedSettings { key, _ in providers.compactMap { $0[key] }.first }
+        var configuration = DqliteConfiguration(variables: provided.variables)
         configuration.problem = provided.problem ?? configuration.problem
         return configuration
     }
 
-    @Test func firstProviderWinsWhateverTheSpelling() {
-        let (file, variables) = (["s3Region": "file"], ["s3_region": "variable"])
-        #expect(self.read(variables, file).node.continuousBackup.s3.region == "variable")
-        #expect(self.read(file, variables).node.continuousBackup.s3.region == "file")
-        #expect(self.read(file.merging(variables) { $1 }).problem?.contains("DQLITE_S3_REGION") == true)
+    @Test(arguments: [
+        ("s3Region", "s3_region", "two values for DQLITE_S3_REGION"), ("secretFile", "secret", "DQLITE_SECRET_FILE"),
+        ("previousSecretFile", "previousSecret", "DQLITE_PREVIOUS_SECRET_FILE"), ("join", "members", "not both"),
+    ])
+    func twoKeysForOneSettingAreAnError(first: String, second: String, problem: String) {
+        #expect(self.read([first: "a:1"], [second: "b:1"]).problem?.contains(problem) == true)
     }
 
     @Test(arguments: [
@@ -31,9 +30,8 @@ import Testing
         #expect(self.read([wrong: "path", right: "path"]).problem == nil)
     }
 
-    @Test func firstProviderDecidesHowTheNodeStarts() {
+    @Test func providerCanOverrideOnlyTheMembers() {
         let file = ["address": "127.0.0.1:1", "members": "a:1", "memberCount": "3"]
-        #expect(self.read(["join": "b:1"], file).node.start == .join([.hostname("b", port: 1)], role: .voter))
         #expect(self.read(["members": "b:1"], file).node.start == .membersNamed([.hostname("b", port: 1)], count: 3))
     }
 }

@@ -39,26 +39,23 @@ package struct NodeSettings: Sendable {
     }
 
     /// Returns these settings with the values that a user wrote. The first source that has a setting wins. The order is
-    /// `flags`, `variables`, `fallbacks`, `shared`, and `file`.
+    /// `flags`, `variables`, `shared`, and `file`.
     ///
     /// - Parameters:
     ///   - flags: The values of each flag by the name of its setting, or `nil` if the program has no flags.
     ///   - variables: The environment.
-    ///   - fallbacks: Further sources of variables.
     ///   - shared: The part of a node's settings file that a command uses, or `nil` for a node.
     ///   - file: The path of a settings file, unless a flag or a variable names it.
     /// - Throws: One error that names all faults.
     package func reading(
-        flags: [String: [String]]? = nil, variables: [String: String] = [:], fallbacks: [[String: String]] = [],
+        flags: [String: [String]]? = nil, variables: [String: String] = [:],
         shared: CommandSettings? = nil, file: String? = nil
     ) throws -> NodeSettings {
         var settings = self
         var values = Self.values(ofFlags: flags ?? [:])
-        for source in [variables] + fallbacks {
-            let source: [SettingValue] = source.sorted { $0.key < $1.key }.map(Self.value)
-            settings.faults += source.filter { $0.isUnknown(among: source) }.map(\.unknownError)
-            settings.add(source, to: &values)
-        }
+        let source: [SettingValue] = variables.sorted { $0.key < $1.key }.map(Self.value)
+        settings.faults += source.filter { $0.isUnknown(among: source) }.map(\.unknownError)
+        settings.add(source, to: &values)
         settings.add(shared?.values ?? [], to: &values)
         if let path = values[Setting.settingsFile.name]?.text ?? file {
             // Without the file, all other faults could be false.
