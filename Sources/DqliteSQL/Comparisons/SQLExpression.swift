@@ -1,8 +1,16 @@
 /// A part of a statement, with what its SQL reveals about its value.
+///
+/// A `Decimal` is bound as text, and SQLite sorts all text after all numbers, so `sum(price) > ?` would always be false.
+/// The parser therefore builds one of these for each side of a comparison. Here, the left one has the ``kind`` of a
+/// number, and the right one has one of the ``parameters``. ``ComparisonRules`` then replaces that parameter's piece
+/// with one that binds a number.
 struct SQLExpression: ExpressibleByStringInterpolation {
+    /// A part of the SQL. A rule replaces single pieces, and never reads their text again.
     enum Piece {
         case sql(String)
+        /// A parameter: the index of the caller's value, and the form in which it is bound, such as text or a number.
         case value(Int, SQLParameter.Form)
+        /// Several pieces in the place of one, so that the positions of the others stay the same.
         case group([Piece])
 
         var flattened: [AdaptedSQL.Piece] {
@@ -14,14 +22,17 @@ struct SQLExpression: ExpressibleByStringInterpolation {
         }
     }
 
-    /// A parameter that can be the value of the whole expression.
+    /// A parameter that can be the value of the whole expression, as in `coalesce(?, 0)`, but not in `? + 1`.
     struct Parameter {
+        /// Its position in ``pieces``.
         var piece: Int
+        /// The index of the caller's value.
         var index: Int
         var type: SQLParameter
     }
 
     var pieces: [Piece] = []
+    /// The type of the value, as far as the SQL shows it without the schema.
     var kind = SQLValueKind.unknown
     /// Whether the expression is a name, a constant, or a part of their JSON, so that repeating it costs little.
     var isSimple = false
@@ -30,7 +41,8 @@ struct SQLExpression: ExpressibleByStringInterpolation {
     /// Whether the expression is the name of a column whose values the statement has not computed.
     var isBareColumn = false
     var parameters: [Parameter] = []
-    /// The elements of arrays that can be the value of the whole expression, with the SQL for their stored forms.
+    /// The same for the elements of an array that `json_each(?)` reads. JSON has a date or a decimal in another form than
+    /// a column does, so `stored` is the SQL for the column's form. `array` is the index of the caller's value.
     var elements: [(piece: Int, array: Int, stored: Piece)] = []
     /// The items, if the expression is a row value such as `(a, b)`.
     var items: [SQLExpression] = []
@@ -82,7 +94,7 @@ struct SQLExpression: ExpressibleByStringInterpolation {
 }
 
 extension [SQLExpression] {
-    /// The known kind of a value that is one of these.
+    /// The known kind of a value that is one of these, like the result of CASE or `coalesce`.
     var commonKind: SQLValueKind {
         if self.contains(where: { $0.kind == .json }) { return .json }
         let values = self.filter { $0.kind != .settled || !$0.isSimple }

@@ -32,6 +32,20 @@ final class DataReplacement: Sendable {
     var formerAddresses: [String] { self.formerMembers.withLock { $0 } }
 
     /// Returns the ID of this node.
+    ///
+    /// A node that has lost its files must return as the member that it was. With another ID, it would join as a further
+    /// member, and its old one would count as a dead voter. So the most reliable source that has an ID wins:
+    ///
+    /// 1. The operator's word: `--id`, and then an ID in the list of members. It beats the directory, so that the start
+    ///    notices if the directory is another node's.
+    /// 2. The directory's identity, which every later start has.
+    /// 3. The ID with which this process has just run, before a repair moved that identity aside.
+    /// 4. The member that the cluster lists at this address. With a list from DNS, a node asks only during a repair,
+    ///    because a new machine can get the address of another member.
+    /// 5. The identity among the damaged files, which comes late because it may be what is damaged, or a copy.
+    /// 6. The ID of a new node.
+    ///
+    /// - Parameter last: The ID with which this process has run before, if it has.
     func chooseID(in directory: DataDirectory, last: UInt64?, _ founders: Founders?) async throws -> UInt64 {
         let identity = try await blocking {
             do throws(FileError) {

@@ -9,15 +9,23 @@ import Synchronization
 /// Run one request at a time. The other methods can be called on any thread.
 package final class ClientSession: Sendable {
     /// The check that the node's data is recent enough for a request.
+    ///
+    /// Its answer arrives on any thread, and races with ``interrupt()`` and ``close(completion:)``. Whoever takes
+    /// ``sink`` first owns the request, so that it runs or fails exactly once.
     private struct Check {
+        /// Rises with each request. An interrupted request ends without its answer, so the client can have sent the next
+        /// one when that answer arrives. The old answer then must not take the new sink, because it proves nothing about
+        /// a request that began later.
         var number: UInt64 = 0
         /// The sink of the request, until the engine has the request or it has ended.
         var sink: (any ResponseSink)?
-        /// Whether the thread that began the check can still run the request itself.
-        var isAsking = false
-        var isConfirmed = false
+        var asker = Asker.hasLeft
+        /// An interrupt can come after the sink is taken, but before the engine has the request.
         var isInterrupted = false
     }
+
+    /// The thread that has begun a check. If the answer is known at once, it runs the request itself, and saves a hop.
+    private enum Asker { case waits, isConfirmed, hasLeft }
 
     /// The size of the largest result that the calling thread may compute, in bytes.
     static let largestShortResult: Int = 64 << 10
@@ -166,7 +174,7 @@ package final class ClientSession: Sendable {
         _ demand: FreshnessDemand, sink: any ResponseSink, start: @escaping @Sendable () -> Void
     ) -> Bool {
         let number = self.check.withLock { check in
-            check = Check(number: check.number + 1, sink: sink, isAsking: true)
+            check = Check(number: check.number + 1, sink: sink, asker: .waits)
             return check.number
         }
         let cluster = self.caller.node.cluster
@@ -174,8 +182,8 @@ package final class ClientSession: Sendable {
         _ = self.claim()
         cluster.confirm(demand) { result in
             let isPrompt = self.check.withLock { check in
-                guard check.number == number, check.isAsking, case .success = result else { return false }
-                check.isConfirmed = true
+                guard check.number == number, check.asker == .waits, case .success = result else { return false }
+                check.asker = .isConfirmed
                 return true
             }
             if isPrompt { return self.endClaim() }
@@ -190,8 +198,8 @@ package final class ClientSession: Sendable {
         }
         return self.check.withLock { check in
             guard check.number == number else { return false }
-            check.isAsking = false
-            return check.isConfirmed && check.sink.take() != nil
+            assert(check.asker != .hasLeft, "only the thread that has begun a check leaves it")
+            return exchange(&check.asker, with: .hasLeft) == .isConfirmed && check.sink.take() != nil
         }
     }
 
