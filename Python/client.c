@@ -34,10 +34,11 @@ PyObject *client_error(Client *self, int status) {
     if (PyErr_Occurred()) return NULL;
     const dqlite_client *client = self->client;
     return PyObject_CallFunction(
-        self->make_error, "iyiiiiK", status, dqlite_client_error_message(client),
+        self->make_error, "iyiiiiKi", status, dqlite_client_error_message(client),
         dqlite_client_error_sqlite_code(client), dqlite_client_error_outcome(client),
         dqlite_client_error_is_temporary(client), dqlite_client_error_is_overload(client),
-        (unsigned long long)client->error.failed_statement);
+        (unsigned long long)client->error.failed_statement,
+        client->error.reason == DQLITE__FAILURE_REASON__FAILURE_REASON_FOREIGN_KEY_MISMATCH);
 }
 
 bool client_succeeded(Client *self, int status) {

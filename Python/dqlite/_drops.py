@@ -144,7 +144,7 @@ def _missing_keys(connection: Connection, child: str, parent: str) -> set[tuple[
         if not _value(connection, _ORPHANS, child, parent):
             return missing
     except OperationalError as error:
-        if str(error).startswith("foreign key mismatch"):
+        if error._is_key_mismatch:
             return None
         raise
     # The primary key comes first. A parent that does not exist has no columns.

@@ -32,6 +32,8 @@ class Error(sqlite3.Error):
     """The extended result code of SQLite or of the node, or None if the error did not come from a node."""
     # The number of the connection whose call has failed. A signal handler can raise the error of another one.
     _origin: int | None = None
+    # Whether a foreign key refers to columns that are missing or not unique.
+    _is_key_mismatch: bool = False
 
     @property
     def sqlite_errorname(self) -> str | None:  # type: ignore[override]
@@ -119,7 +121,7 @@ _TERMS = {
 
 def make_error(
     origin: int, code: int, message: bytes, sqlite_code: int = 0, outcome: int = _library.NOT_COMMITTED,
-    is_temporary: int = 0, is_overload: int = 0, position: int = 0,
+    is_temporary: int = 0, is_overload: int = 0, position: int = 0, is_key_mismatch: int = 0,
 ) -> Error:
     """Returns the exception for an error of the C library."""
     kind = _SQLITE_CLASSES.get(sqlite_code & 0xFF) if code == _library.ERROR else _CLASSES.get(code)
@@ -134,6 +136,7 @@ def make_error(
     if is_locked and text != _LOCKED:
         error.add_note(text.removeprefix(f"{_LOCKED}: "))
     error._origin = origin
+    error._is_key_mismatch = bool(is_key_mismatch)
     error.outcome, error.sqlite_errorcode = _OUTCOMES[outcome], sqlite_code or None
     error.is_temporary, error.is_overload = bool(is_temporary), bool(is_overload)
     if position:

@@ -23,6 +23,7 @@ int dqlc_fail(struct dqlc_error *error, int code, const char *format, ...) {
     error->sqlite_code = 0;
     error->outcome = DQLITE_CLIENT_NOT_COMMITTED;
     error->is_mismatch = error->is_overload = error->is_lasting = false;
+    error->reason = DQLITE__FAILURE_REASON__FAILURE_REASON_UNSPECIFIED;
     error->failed_statement = 0;
     return code;
 }
@@ -58,6 +59,7 @@ int dqlc_fail_remotely(struct dqlc_error *error, const Dqlite__FailureResponse *
     error->sqlite_code = failure->code == 0 || failure->code > INT_MAX ? 1 : (int)failure->code;
     error->failed_statement = failure->failed_statement;
     error->is_overload = failure->is_overload;
+    error->reason = failure->reason;
     switch (failure->outcome) {
     case DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_NOT_COMMITTED:
         break;

@@ -54,6 +54,7 @@ struct dqlc_error {
     bool is_overload;
     // Whether the program's own SQL is the cause, although the code is that of a temporary error.
     bool is_lasting;
+    Dqlite__FailureReason reason;
     // The position of the statement of a batch that has failed, from 1 on, or 0.
     uint64_t failed_statement;
     char message[1024];

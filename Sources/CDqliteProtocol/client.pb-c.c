@@ -5587,7 +5587,7 @@ const ProtobufCMessageDescriptor dqlite__weight_request__descriptor =
   (ProtobufCMessageInit) dqlite__weight_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[11] =
+static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptors[12] =
 {
   {
     "code",
@@ -5721,6 +5721,18 @@ static const ProtobufCFieldDescriptor dqlite__failure_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "reason",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__FailureResponse, reason),
+    &dqlite__failure_reason__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   4,   /* field[4] = awaited_write_lock */
@@ -5733,12 +5745,13 @@ static const unsigned dqlite__failure_response__field_indices_by_name[] = {
   3,   /* field[3] = leader_address */
   1,   /* field[1] = message */
   2,   /* field[2] = outcome */
+  11,   /* field[11] = reason */
   5,   /* field[5] = unknown_request */
 };
 static const ProtobufCIntRange dqlite__failure_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 11 }
+  { 0, 12 }
 };
 const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
 {
@@ -5748,7 +5761,7 @@ const ProtobufCMessageDescriptor dqlite__failure_response__descriptor =
   "Dqlite__FailureResponse",
   "dqlite",
   sizeof(Dqlite__FailureResponse),
-  11,
+  12,
   dqlite__failure_response__field_descriptors,
   dqlite__failure_response__field_indices_by_name,
   1,  dqlite__failure_response__number_ranges,
@@ -7036,7 +7049,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[35] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[36] =
 {
   {
     "server_id",
@@ -7458,6 +7471,18 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[35]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "problem_kind",
+    45,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, problem_kind),
+    &dqlite__problem_kind__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   34,   /* field[34] = access_settings */
@@ -7483,6 +7508,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   10,   /* field[10] = members */
   31,   /* field[31] = missing_members */
   11,   /* field[11] = problem */
+  35,   /* field[35] = problem_kind */
   4,   /* field[4] = program_version */
   23,   /* field[23] = removed */
   33,   /* field[33] = renewed */
@@ -7501,7 +7527,7 @@ static const ProtobufCIntRange dqlite__node_report__number_ranges[3 + 1] =
   { 1, 0 },
   { 30, 25 },
   { 40, 30 },
-  { 0, 35 }
+  { 0, 36 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -7511,7 +7537,7 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  35,
+  36,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   3,  dqlite__node_report__number_ranges,
@@ -8769,6 +8795,76 @@ const ProtobufCEnumDescriptor dqlite__server_role__descriptor =
   dqlite__server_role__enum_values_by_name,
   1,
   dqlite__server_role__value_ranges,
+  NULL,NULL,NULL,NULL   /* reserved[1234] */
+};
+static const ProtobufCEnumValue dqlite__failure_reason__enum_values_by_number[8] =
+{
+  { "FAILURE_REASON_UNSPECIFIED", "DQLITE__FAILURE_REASON__FAILURE_REASON_UNSPECIFIED", 0 },
+  { "FAILURE_REASON_OTHER", "DQLITE__FAILURE_REASON__FAILURE_REASON_OTHER", 1 },
+  { "FAILURE_REASON_NOT_PERMITTED", "DQLITE__FAILURE_REASON__FAILURE_REASON_NOT_PERMITTED", 2 },
+  { "FAILURE_REASON_NOT_ENCRYPTED", "DQLITE__FAILURE_REASON__FAILURE_REASON_NOT_ENCRYPTED", 3 },
+  { "FAILURE_REASON_TOO_LONG", "DQLITE__FAILURE_REASON__FAILURE_REASON_TOO_LONG", 4 },
+  { "FAILURE_REASON_DATABASES_CLOSED", "DQLITE__FAILURE_REASON__FAILURE_REASON_DATABASES_CLOSED", 5 },
+  { "FAILURE_REASON_MISSING_TABLE", "DQLITE__FAILURE_REASON__FAILURE_REASON_MISSING_TABLE", 6 },
+  { "FAILURE_REASON_FOREIGN_KEY_MISMATCH", "DQLITE__FAILURE_REASON__FAILURE_REASON_FOREIGN_KEY_MISMATCH", 7 },
+};
+static const ProtobufCIntRange dqlite__failure_reason__value_ranges[] = {
+{0, 0},{0, 8}
+};
+static const ProtobufCEnumValueIndex dqlite__failure_reason__enum_values_by_name[8] =
+{
+  { "FAILURE_REASON_DATABASES_CLOSED", 5 },
+  { "FAILURE_REASON_FOREIGN_KEY_MISMATCH", 7 },
+  { "FAILURE_REASON_MISSING_TABLE", 6 },
+  { "FAILURE_REASON_NOT_ENCRYPTED", 3 },
+  { "FAILURE_REASON_NOT_PERMITTED", 2 },
+  { "FAILURE_REASON_OTHER", 1 },
+  { "FAILURE_REASON_TOO_LONG", 4 },
+  { "FAILURE_REASON_UNSPECIFIED", 0 },
+};
+const ProtobufCEnumDescriptor dqlite__failure_reason__descriptor =
+{
+  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
+  "dqlite.FailureReason",
+  "FailureReason",
+  "Dqlite__FailureReason",
+  "dqlite",
+  8,
+  dqlite__failure_reason__enum_values_by_number,
+  8,
+  dqlite__failure_reason__enum_values_by_name,
+  1,
+  dqlite__failure_reason__value_ranges,
+  NULL,NULL,NULL,NULL   /* reserved[1234] */
+};
+static const ProtobufCEnumValue dqlite__problem_kind__enum_values_by_number[3] =
+{
+  { "PROBLEM_KIND_UNSPECIFIED", "DQLITE__PROBLEM_KIND__PROBLEM_KIND_UNSPECIFIED", 0 },
+  { "PROBLEM_KIND_NO_SPACE", "DQLITE__PROBLEM_KIND__PROBLEM_KIND_NO_SPACE", 1 },
+  { "PROBLEM_KIND_STUCK", "DQLITE__PROBLEM_KIND__PROBLEM_KIND_STUCK", 2 },
+};
+static const ProtobufCIntRange dqlite__problem_kind__value_ranges[] = {
+{0, 0},{0, 3}
+};
+static const ProtobufCEnumValueIndex dqlite__problem_kind__enum_values_by_name[3] =
+{
+  { "PROBLEM_KIND_NO_SPACE", 1 },
+  { "PROBLEM_KIND_STUCK", 2 },
+  { "PROBLEM_KIND_UNSPECIFIED", 0 },
+};
+const ProtobufCEnumDescriptor dqlite__problem_kind__descriptor =
+{
+  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
+  "dqlite.ProblemKind",
+  "ProblemKind",
+  "Dqlite__ProblemKind",
+  "dqlite",
+  3,
+  dqlite__problem_kind__enum_values_by_number,
+  3,
+  dqlite__problem_kind__enum_values_by_name,
+  1,
+  dqlite__problem_kind__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
 static const ProtobufCEnumValue dqlite__write_outcome__enum_values_by_number[4] =

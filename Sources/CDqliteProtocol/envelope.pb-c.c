@@ -277,7 +277,7 @@ void   dqlite__blocked_response__free_unpacked
   assert(message->base.descriptor == &dqlite__blocked_response__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
-static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
+static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[62] =
 {
   {
     "request_id",
@@ -1011,6 +1011,18 @@ static const ProtobufCFieldDescriptor dqlite__request__field_descriptors[61] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "has_own_timer",
+    1010,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__Request, has_own_timer),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__request__field_indices_by_name[] = {
   56,   /* field[56] = accepts_early_response */
@@ -1036,6 +1048,7 @@ static const unsigned dqlite__request__field_indices_by_name[] = {
   22,   /* field[22] = exec_sql */
   21,   /* field[21] = finalize */
   10,   /* field[10] = grant */
+  61,   /* field[61] = has_own_timer */
   16,   /* field[16] = heartbeat */
   55,   /* field[55] = holds_snapshot */
   12,   /* field[12] = in_transaction */
@@ -1084,7 +1097,7 @@ static const ProtobufCIntRange dqlite__request__number_ranges[7 + 1] =
   { 300, 34 },
   { 1000, 52 },
   { 1005, 56 },
-  { 0, 61 }
+  { 0, 62 }
 };
 const ProtobufCMessageDescriptor dqlite__request__descriptor =
 {
@@ -1094,7 +1107,7 @@ const ProtobufCMessageDescriptor dqlite__request__descriptor =
   "Dqlite__Request",
   "dqlite",
   sizeof(Dqlite__Request),
-  61,
+  62,
   dqlite__request__field_descriptors,
   dqlite__request__field_indices_by_name,
   7,  dqlite__request__number_ranges,

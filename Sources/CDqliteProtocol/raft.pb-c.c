@@ -2614,7 +2614,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_accepted__descriptor =
   (ProtobufCMessageInit) dqlite__snapshot_accepted__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descriptors[2] =
+static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descriptors[1] =
 {
   {
     "size",
@@ -2628,27 +2628,14 @@ static const ProtobufCFieldDescriptor dqlite__snapshot_progress__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
-  {
-    "accepts_loss",
-    2,
-    PROTOBUF_C_LABEL_NONE,
-    PROTOBUF_C_TYPE_BOOL,
-    0,   /* quantifier_offset */
-    offsetof(Dqlite__SnapshotProgress, accepts_loss),
-    NULL,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
 };
 static const unsigned dqlite__snapshot_progress__field_indices_by_name[] = {
-  1,   /* field[1] = accepts_loss */
   0,   /* field[0] = size */
 };
 static const ProtobufCIntRange dqlite__snapshot_progress__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 1 }
 };
 const ProtobufCMessageDescriptor dqlite__snapshot_progress__descriptor =
 {
@@ -2658,7 +2645,7 @@ const ProtobufCMessageDescriptor dqlite__snapshot_progress__descriptor =
   "Dqlite__SnapshotProgress",
   "dqlite",
   sizeof(Dqlite__SnapshotProgress),
-  2,
+  1,
   dqlite__snapshot_progress__field_descriptors,
   dqlite__snapshot_progress__field_indices_by_name,
   1,  dqlite__snapshot_progress__number_ranges,

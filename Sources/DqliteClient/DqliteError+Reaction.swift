@@ -48,7 +48,7 @@ extension DqliteError {
             case .changeOfMembers: result == FailureCode.busy
             case .readOnMember: isTemporary || isCrowded || isAway
             case .liveQuery: isTemporary || isCrowded || isAway || isLate
-            case .program: isTemporary || isCrowded || isLate || self.cause == .engineClosed
+            case .program: isTemporary || isCrowded || isLate || self.server?.reason == .databasesClosed
             case .work: isTemporary || isCrowded || isLate || isInterrupted || code == .clientIsShutDown
             }
         return mayPass ? .retry : .fail

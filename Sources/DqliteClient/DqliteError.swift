@@ -122,6 +122,7 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         public var message: String
         /// Whether the database needs a definition that the node cannot use yet.
         var awaitsDefinition = false
+        var reason = FailureReason.other
 
         public init(extendedResultCode: UInt64, message: String) {
             self.extendedResultCode = extendedResultCode
@@ -132,6 +133,9 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
         /// ``extendedResultCode``, and has no meaning for dqlite's own codes, such as 1005.
         public var resultCode: UInt8 { UInt8(truncatingIfNeeded: self.extendedResultCode) }
     }
+
+    /// Why the client has not sent a request, or why it should not send it again soon.
+    enum Cause { case overload, requestTooLarge }
 
     private struct Content {
         var outcome: Outcome
@@ -223,17 +227,23 @@ public struct DqliteError: Error, Sendable, CustomStringConvertible, CustomDebug
     /// The node's report on the request, or `nil` if it has sent none.
     var end: StatementEnd? { self.content.end }
 
-    /// The reason for a rejection, from a field of the response if it has one.
-    var cause: Cause? { self.content.cause ?? self.server?.causeInMessage }
+    var cause: Cause? { self.content.cause }
     /// Whether missing permissions have caused this error or an underlying one.
-    var isDenied: Bool { self.cause == .notAuthorized || (self.underlyingError as? DqliteError)?.isDenied == true }
-
+    var isDenied: Bool { self.has(.notPermitted) }
     /// Whether the node's limit for the duration of statements or transactions has caused this error.
-    var isTooLong: Bool { self.cause == .tooLong || (self.underlyingError as? DqliteError)?.isTooLong == true }
+    var isTooLong: Bool { self.has(.tooLong) }
+    /// Whether the statement names a table or a view that does not exist.
+    package var isTableMissing: Bool { self.has(.missingTable) }
+    /// Whether the node itself has refused the client, because of its permissions or its lack of TLS.
+    var isRefusedAccess: Bool { self.server?.reason == .notPermitted || self.server?.reason == .notEncrypted }
+
+    private func has(_ wanted: FailureReason) -> Bool {
+        wanted == self.server?.reason || (self.underlyingError as? DqliteError)?.has(wanted) == true
+    }
 
     /// The problem with TLS or with permissions that has caused this error or an underlying one, in words.
     package var securityProblem: String? {
-        if self.cause == .notAuthorized || self.cause == .requiresTLS { return self.server?.message }
+        if self.isRefusedAccess { return self.server?.message }
         return (self.underlyingError as? TLSFailure)?.description
             ?? (self.underlyingError as? DqliteError)?.securityProblem
     }

@@ -1,18 +1,6 @@
-import DqliteProtocol
-
-// Only this file and `MessageForms` read the words of messages: those of SQLite, and those for which an encoding has no
-// field.
+// Shows and rewords the messages of nodes. The kind of an error comes from the fields of its response.
 
 extension DqliteError {
-    /// The reason for a rejection, if its code has several.
-    enum Cause {
-        case unknownRevision, notAuthorized, requiresTLS, foreignKeyMismatch, overload, tooLong
-        /// The node is stopping, or replacing its databases.
-        case engineClosed
-        /// The client has not sent the request.
-        case requestTooLarge
-    }
-
     /// The constraint that the statement violates. For a UNIQUE, PRIMARY KEY, or NOT NULL constraint, these are its
     /// columns, such as `sale.number` or `sale.year, sale.number`. For a CHECK constraint, it is the name or the
     /// expression. SQLite does not report which foreign key is violated, so the value is `nil` then. For a unique index
@@ -29,7 +17,7 @@ extension DqliteError {
         guard let server = self.server else { return nil }
         // The message of SQLITE_CONSTRAINT_TRIGGER is the trigger's own.
         let namesConstraint: Bool = self.violatedConstraint != nil && server.extendedResultCode != 1811
-        if namesConstraint || self.cause == .notAuthorized || self.cause == .requiresTLS { return server.message }
+        if namesConstraint || self.isRefusedAccess { return server.message }
         let end: String = server.reportsRollback ? ServerInfo.rollback : ""
         let message = String(server.message.dropLast(end.count))
         let advice = "String(reflecting:) shows the message"
@@ -48,20 +36,6 @@ extension DqliteError.ServerInfo {
 
     /// Whether the node says that the error has ended the transaction. The dqlite encoding has no field for that.
     var reportsRollback: Bool { self.message.hasSuffix(Self.rollback) }
-
-    var causeInMessage: DqliteError.Cause? {
-        let (message, isDenied) = (self.message, self.extendedResultCode == FailureCode.notAuthorized)
-        if message == FailureResponse.unknownRevision { return .unknownRevision }
-        if isDenied, message.hasPrefix("not authorized: ") { return .notAuthorized }
-        if isDenied, message.hasPrefix("the node requires TLS") { return .requiresTLS }
-        let limits: [String] = [
-            "the transaction was rolled back because it was open for longer", "interrupted: the request ran for longer",
-        ]
-        if limits.contains(where: { message.hasPrefix($0) }) { return .tooLong }
-        let closings: [String] = ["interrupted: the node ", "the node is receiving a snapshot"]
-        if closings.contains(where: { message.hasPrefix($0) }) { return .engineClosed }
-        return message.hasPrefix("foreign key mismatch") ? .foreignKeyMismatch : nil
-    }
 }
 
 extension DqliteError.Outcome {
@@ -74,24 +48,4 @@ extension DqliteError.Outcome {
         case .committed: return message
         }
     }
-}
-
-extension FailureResponse {
-    /// Moves the outcome from the message to its field, which the dqlite encoding lacks.
-    var withOutcomeOfMessage: FailureResponse {
-        guard self.outcome == .unspecified, self.message.utf8.starts(with: Self.changesPrefix.utf8) else { return self }
-        var failure: FailureResponse = self
-        failure.message = String(decoding: self.message.utf8.dropFirst(Self.changesPrefix.utf8.count), as: UTF8.self)
-        failure.outcome = .unknown
-        return failure
-    }
-}
-
-/// A problem that a node reports about itself.
-enum NodeProblem: String {
-    case cannotGrow = "cannot grow"
-    case cannotApply = "cannot apply entries"
-    case cannotCheckpoint = "cannot write a checkpoint"
-
-    func affects(_ member: DqliteClusterStatus.Member) -> Bool { member.problem?.contains(self.rawValue) == true }
 }

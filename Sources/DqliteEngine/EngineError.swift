@@ -8,6 +8,8 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     package var message: String
     /// The outcome of the write, if the request was a write.
     package var outcome: WriteOutcome
+    /// The reason, where the code has several meanings.
+    package var reason: FailureReason
     /// Whether the request was stopped while it waited for the write lock.
     package var awaitedWriteLock = false
     /// The position of the statement of a batch that has failed, from 1 on, or zero.
@@ -27,8 +29,9 @@ package struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The effects of the request, if it has asked for them.
     package var end: StatementEnd?
 
-    package init(code: UInt64, message: String, outcome: WriteOutcome = .notCommitted) {
+    package init(code: UInt64, reason: FailureReason = .other, message: String, outcome: WriteOutcome = .notCommitted) {
         self.code = code
+        self.reason = reason
         self.message = message
         self.outcome = outcome
     }

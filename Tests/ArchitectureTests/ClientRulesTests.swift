@@ -24,8 +24,11 @@ import Testing
             replacement: "ask DqliteError.reaction(of:), and add a Caller if none fits"),
         Ban(
             pattern: #"FailureCode\.(abort|busy|full|cannotOpen)\b"#, example: "code == FailureCode.full",
-            // The other two create an error, and tell whether SQLite has ended a transaction.
-            allowed: ["DqliteError+Reaction.swift", "FailureResponse+Error.swift", "TransactionState.swift"],
+            // The others create an error, and tell whether SQLite has ended a transaction.
+            allowed: [
+                "DqliteError+Reaction.swift", "FailureResponse+Error.swift", "MissingFields.swift",
+                "TransactionState.swift",
+            ],
             replacement: "ask DqliteError.reaction(of:)"),
         Ban(
             pattern: #"\.lease\("#, example: "try await leader.lease(",
@@ -46,8 +49,8 @@ import Testing
             pattern: #"(?i)(message|problem|reason|description)[?!)]*"#
                 + #"(\.(hasPrefix|hasSuffix|contains|starts|firstRange|range)\b| [=!]= (?!nil\b)[\w"])"#
                 + #"|\.(hasPrefix|hasSuffix|contains)\("[a-z]+ [a-z]"#,
-            example: #"error.message?.hasPrefix("no")"#, allowed: ["NodeMessages.swift"],
-            replacement: "compare DqliteError.code or cause; only NodeMessages.swift may read the words of a node"),
+            example: #"error.message?.hasPrefix("no")"#, allowed: ["MissingFields.swift", "NodeMessages.swift"],
+            replacement: "compare DqliteError.code or the reason of its server, and add a FailureReason if none fits"),
         Ban(
             pattern: #"\bTask(<.*>)?(\.detached|\.immediate| ?\{|\()"#, example: "Task { await run() }",
             // Each of these has one task that must outlast a cancellation, and waits for it.

@@ -6,8 +6,11 @@ import Testing
 
 /// Tests the status that follows from the reports of nodes.
 @Suite(.exclusive) struct ClusterSurveyTests {
-    private func summary(withProblem problem: String) throws -> String {
-        try self.status { $0.problem = problem }.summary
+    private func summary(withProblem problem: String, of kind: ProblemKind = .unspecified) throws -> String {
+        try self.status { report in
+            report.problem = problem
+            report.problemKind = kind
+        }.summary
     }
 
     /// Returns the status of three voters that all respond.
@@ -115,18 +118,23 @@ import Testing
         #expect(status.databases == [.init(name: "a", fileSize: 8192, size: nil, freeSize: nil)])
     }
 
-    @Test(arguments: [
-        "its log cannot grow; the disk may be full",
-        "it cannot apply entries: the disk has no space for the pages of a large transaction on x",
-        #"it cannot write a checkpoint of the database "x""#,
-    ])
-    func votersWithIntactDataAreNotCalledLost(problem: String) throws {
-        let summary = try self.summary(withProblem: problem)
+    @Test(arguments: [ProblemKind.noSpace, .stuck])
+    func votersWithIntactDataAreNotCalledLost(kind: ProblemKind) throws {
+        let summary = try self.summary(withProblem: "it has trouble", of: kind)
         #expect(summary.contains("db1:9001 and db2:9001 and db3:9001") && summary.contains("A disk is full"))
         #expect(!summary.contains("lost"))
     }
 
-    @Test func votersWithOldCopiesAreLost() throws {
-        #expect(try self.summary(withProblem: "its data directory is an old copy").contains("A majority is lost"))
+    @Test(arguments: ["its log cannot grow; the disk may be full", "it cannot apply entries: the disk is full"])
+    func nodesOfTheLastReleaseGetTheSameAdvice(problem: String) throws {
+        let status = try self.status { report in
+            report.programVersion = "0.10.0"
+            report.problem = problem
+        }
+        #expect(status.summary.contains("A disk is full"))
+    }
+
+    @Test func votersWithDamagedDataAreLost() throws {
+        #expect(try self.summary(withProblem: #"the file "cannot grow" is damaged"#).contains("A majority is lost"))
     }
 }

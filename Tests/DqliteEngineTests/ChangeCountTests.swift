@@ -95,6 +95,63 @@ import Testing
         #expect(try session.query(query).rows == expected.rows)
     }
 
+    /// The engine has to restore the count for TEMP tables without the write lock, and must leave nothing behind.
+    @Test func temporaryTriggerSeesTheCountWhileAnotherSessionWrites() throws {
+        let engine = try TestEngine()
+        let (session, writer) = (try engine.session("test", .protobuf), try engine.session())
+        try writer.exec("\(Self.table); BEGIN IMMEDIATE")
+        try session.exec(
+            """
+            CREATE TEMP TABLE log (n); CREATE TEMP TABLE job (a);
+            CREATE TEMP TRIGGER r AFTER INSERT ON job BEGIN
+                INSERT INTO log VALUES (changes()); DELETE FROM log WHERE 0; INSERT INTO log VALUES (changes());
+            END
+            """)
+        try Self.resume(session, changes: 1234)
+        try session.exec("INSERT INTO job VALUES (changes() + last_insert_rowid())")
+        let values = try session.query("SELECT n FROM log UNION ALL SELECT a FROM job UNION ALL SELECT total_changes()")
+        #expect(values.rows == [1234, 0, 1234 + 77, 9 + 3].map { [.integer($0)] })
+        #expect(try session.query("SELECT count(*) FROM temp.sqlite_schema").rows == [[.integer(3)]])
+    }
+
+    /// A full-text table stores its pending rows when the next write begins, which can be the one that restores the count.
+    @Test func totalIncludesTheRowsThatAVirtualTableStoresLater() throws {
+        let (engine, plain) = (try TestEngine(), try PlainConnection(path: ":memory:"))
+        let session = try engine.session()
+        let round = ["BEGIN", "INSERT INTO f VALUES ('a b')", "INSERT INTO log SELECT changes() FROM log", "COMMIT"]
+        let schema = ["CREATE VIRTUAL TABLE f USING fts5 (a)", "CREATE TABLE log AS SELECT 1"]
+        for sql in schema + round + round + round {
+            try session.exec(sql)
+            _ = plain.run(RandomStatement(sql: sql, returnsRows: false))
+        }
+        let query = "SELECT total_changes()"
+        guard case .rows(let expected) = plain.run(RandomStatement(sql: query, returnsRows: true)) else {
+            Issue.record("plain SQLite has failed")
+            return
+        }
+        #expect(try session.query(query).rows == expected.rows)
+        #expect(
+            failure { try session.exec("INSERT INTO \(EmptyTable.name) VALUES (1)") }?.code == FailureCode.notAuthorized
+        )
+    }
+
+    /// Counting so many rows would never end.
+    @Test(
+        arguments: [
+            ("CREATE TABLE other (a)", 1 << 60), ("DELETE FROM t WHERE 0", 0), ("DROP TABLE parent", 0),
+            ("DROP TABLE t", 1 << 60), ("UPDATE t SET n = total_changes()", 3),
+            ("CREATE TEMP TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END", 1 << 60), (Self.update, 2),
+        ] as [(String, Int64)])
+    func onlyAWriteThatCallsChangesPaysForTheCount(sql: String, changes: Int64) throws {
+        let engine = try TestEngine()
+        let session = try engine.session("test", .protobuf)
+        try session.exec("\(Self.table); CREATE TABLE parent (a UNIQUE); CREATE TABLE child (a REFERENCES parent (a))")
+        try session.exec("DELETE FROM child")
+        try Self.resume(session, changes: 1 << 60)
+        try session.exec(sql)
+        #expect(try session.query("SELECT changes()").rows == [[.integer(changes)]])
+    }
+
     private static func resume(_ session: TestSession, changes: Int64) throws {
         var context = RequestContext()
         context.resumedState = SessionState(version: 0, lastInsertRowID: 77, changes: changes, totalChanges: 9)

@@ -413,6 +413,10 @@ import Testing
             #expect(try hasRecord(after: "UPDATE t SET a = a + 1"))
             #expect(try !hasRecord(after: "DROP INDEX i"))
         }
+        // At the commit, another table has the name of the indexed one.
+        let swap = "CREATE INDEX i ON t (a + 1); ALTER TABLE t RENAME TO old; CREATE TABLE t (a UNIQUE)"
+        #expect(try hasRecord(after: "BEGIN; \(swap); COMMIT"))
+        #expect(try !hasRecord(after: "DROP INDEX i"))
         #expect(try hasRecord(after: "CREATE TABLE u (a, v AS (a + 2) UNIQUE)"))
 
         // After a restart, the record spares the check.

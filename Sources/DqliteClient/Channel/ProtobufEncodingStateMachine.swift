@@ -318,7 +318,7 @@ struct ProtobufEncodingStateMachine: ConnectionStateMachine {
         if envelope.kind == .failure,
             let failure = try? envelope.body.protobufMessage(FailureResponse.self)
         {
-            server = DqliteError.ServerInfo(extendedResultCode: failure.code, message: failure.message)
+            server = DqliteError.ServerInfo(failure.withMissingFields)
             // A failure with request ID 0 means that the node rejects the connection.
             if envelope.requestID == 0 {
                 return DqliteError(

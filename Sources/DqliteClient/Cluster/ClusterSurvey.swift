@@ -320,16 +320,18 @@ struct ClusterSurvey: Sendable {
                 + #"it from \#(names). Remove that setting,\#(start) and run "dqlite resume". The cluster then "#
                 + "continues with the newest log, and loses nothing unless a data directory was restored."
         }
-        func failing(_ problem: NodeProblem) -> String? {
-            let members = voters.filter { $0.health == .failing && problem.affects($0) }
+        func failing(_ kind: ProblemKind) -> String? {
+            let members = (self.best?.report.members ?? []).filter {
+                $0.role == .voter && self.answer(of: $0)?.report.kindOfProblem == kind
+            }
             return members.isEmpty ? nil : members.map(\.address).joined(separator: " and ")
         }
         // These voters still vote and have all their data, so they need no recovery.
         let manual = #"See "A disk is full" in docs/recovery.md."#
-        if let full = failing(.cannotGrow) {
+        if let full = failing(.noSpace) {
             return "The cluster serves no clients. Free some disk space on \(full). \(manual)"
         }
-        if let stuck = failing(.cannotApply) ?? failing(.cannotCheckpoint) {
+        if let stuck = failing(.stuck) {
             return "The cluster serves no clients. Free disk space or memory on \(stuck), and delete no data of a "
                 + "node. \(manual)"
         }

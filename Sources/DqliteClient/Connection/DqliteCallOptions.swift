@@ -132,6 +132,8 @@ struct CallContext: Hashable, Sendable {
     var wantsDigest = false
     /// Whether the request only waits for a change of what the session has read from its snapshot.
     var awaitsChange = false
+    /// Whether only a commit ends that wait, even if a query has read the time.
+    var hasOwnTimer = false
     /// The identity of the request if it is an exactly-once write.
     var write: ExactlyOnceWrite?
     /// Whether the request begins a transaction for which the client sends heartbeats.

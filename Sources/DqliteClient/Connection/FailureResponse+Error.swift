@@ -4,7 +4,7 @@ package import NIOCore
 extension DqliteError {
     /// Creates the error for a Failure response.
     init(_ failure: FailureResponse, of request: OutgoingRequest) {
-        let failure: FailureResponse = failure.withOutcomeOfMessage
+        let failure = failure.withMissingFields
         let code: Code
         switch failure.code {
         case FailureCode.notLeader, FailureCode.legacyNotLeader: code = .notLeader
@@ -26,11 +26,9 @@ extension DqliteError {
             let isInDoubt = code == .leadershipLost || isInputOutput || request.mayCommitPartially
             outcome = request.mayWrite && isInDoubt ? .unknown : .notCommitted
         }
-        var server = ServerInfo(extendedResultCode: failure.code, message: failure.message)
-        server.awaitsDefinition = failure.awaitsDefinition
         self.init(
             code, outcome: outcome, reason: failure.isSafeToLog ? failure.message : nil, message: failure.message,
-            server: server, leaderHint: DqliteAddress(failure.leaderAddress))
+            server: ServerInfo(failure), leaderHint: DqliteAddress(failure.leaderAddress))
         if let end = failure.end { self = self.with(end: end) }
         if failure.isOverload, outcome == .notCommitted { self = self.with(cause: .overload) }
         if failure.failedStatement > 0 { self = self.with(failedStatement: Int(clamping: failure.failedStatement - 1)) }
@@ -75,5 +73,13 @@ extension DqliteError {
         let message = "attempt to write a readonly database"
         return DqliteError(
             .sqlite, reason: message, server: ServerInfo(extendedResultCode: FailureCode.readOnly, message: message))
+    }
+}
+
+extension DqliteError.ServerInfo {
+    init(_ failure: FailureResponse) {
+        self.init(extendedResultCode: failure.code, message: failure.message)
+        self.awaitsDefinition = failure.awaitsDefinition
+        self.reason = failure.reason
     }
 }

@@ -164,7 +164,7 @@ struct Requester: Sendable {
             do throws(DqliteError) {
                 return try await body(next)
             } catch {
-                guard next > lowest, error.cause == .unknownRevision else { throw error }
+                guard next > lowest, error.isUnknownRevision else { throw error }
                 next -= 1
                 self.link.limitRevision(of: Message.kind, to: next)
             }
@@ -345,6 +345,7 @@ struct Requester: Sendable {
                 request.wantsCommitIndex = self.link.floor != nil
                 request.holdsSnapshot = options.context.holdsSnapshot
                 request.awaitsNoChange = options.context.awaitsNoChange
+                request.hasOwnTimer = options.context.hasOwnTimer
                 request.wantsDigest = options.context.wantsDigest
             }
             switch consistency?.base {

@@ -59,7 +59,7 @@ struct ForeignKeyCheck {
                 && changed.isDisjoint(with: [key.table.lowercased(), key.parent.lowercased()])
             guard !isIntact, checked.insert(Array(key.table.utf8)).inserted else { continue }
             do throws(DqliteError) { try await self.check(key.table) } catch {
-                guard error.cause == .foreignKeyMismatch else { throw error }
+                guard error.server?.reason == .foreignKeyMismatch else { throw error }
                 mismatches.append(error)
             }
         }

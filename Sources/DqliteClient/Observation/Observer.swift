@@ -223,7 +223,7 @@ final class Observer<Value> {
         options.context.awaitsChange = true
         options.context.wantsDigest = false
         // Otherwise, the node would run a query that reads the time each second, whatever the interval.
-        if self.hasOwnTimer { options.readConsistency = .local(maximumLag: .seconds(86_400)) }
+        options.context.hasOwnTimer = self.hasOwnTimer
         // With `reads`, the node wakes the client only if the rows differ. Leave them out if the program is about to
         // handle rows. It may delete one that another client inserts again, and only the changed pages would show that
         // (rule 53).

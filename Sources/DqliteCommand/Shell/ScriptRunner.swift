@@ -62,7 +62,7 @@ actor ScriptRunner {
             if let line = self.transaction.committedLine {
                 failure.notes.append("--split-transactions has already committed the statements up to line \(line)")
             }
-            if failure.message.hasPrefix("no such table"), await !self.databaseExists() {
+            if failure.cause?.isTableMissing == true, await !self.databaseExists() {
                 failure.notes.append(self.absence)
             }
             throw failure

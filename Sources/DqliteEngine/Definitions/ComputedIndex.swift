@@ -1,5 +1,4 @@
 internal import DqliteProtocol
-internal import DqliteSQL
 
 /// An index whose entries SQLite has computed: a partial one, or one on an expression or on a virtual column.
 ///
@@ -13,64 +12,41 @@ struct ComputedIndex {
     let root: Root
     let sql: String
 
-    /// Returns all such indexes of a database. For others, it reads only the text of the schema.
+    /// Returns all such indexes of a database.
     static func all(in source: any RowSource) throws(EngineError) -> [ComputedIndex] {
-        let objects = try source.texts(
-            of: "SELECT type, name, tbl_name, rootpage, sql FROM main.sqlite_schema WHERE rootpage > 0")
-        var usingVirtualColumns: Set<String> = []
-        for table in objects where table[0] == "table" && Self.hasGeneratedColumn(table[4]) {
-            usingVirtualColumns.formUnion(try Self.indexesOnVirtualColumns(of: table[1], in: source))
+        var indexes: [ComputedIndex] = []
+        var tables: [[UInt8]: Result<Set<[UInt8]>, EngineError>] = [:]
+        let query = "SELECT name, tbl_name, rootpage, sql FROM main.sqlite_schema WHERE type = 'index'"
+        // The query keeps its snapshot open while the PRAGMAs run, so all of them see the same schema.
+        try source.forEachTexts(of: query) { row in
+            let table = Array(row[1].utf8)
+            let names = tables[table] ?? Result { () throws(EngineError) in try Self.names(on: row[1], in: source) }
+            tables[table] = names
+            guard (try? names.get())?.contains(Array(row[0].utf8)) == true else { return }
+            indexes.append(ComputedIndex(name: row[0], table: row[1], root: Root(row[2]) ?? 0, sql: row[3]))
         }
-        return objects.filter { $0[0] == "index" && (Self.hasExpression($0[4]) || usingVirtualColumns.contains($0[1])) }
-            .map { ComputedIndex(name: $0[1], table: $0[2], root: Root($0[3]) ?? 0, sql: $0[4]) }
+        for case .failure(let error) in tables.values { throw error }
+        return indexes
     }
 
     static func roots(in source: any RowSource) throws(EngineError) -> Set<Root> {
         Set(try Self.all(in: source).map(\.root))
     }
 
-    /// Returns `false` if a statement certainly creates no such index.
-    static func mayBeCreated(by sql: String) -> Bool {
-        SQLText.withBytes(of: sql) { sql in SQLTokens(sql).contains { $0.isWord("INDEX", in: sql) } }
-            || Self.hasGeneratedColumn(sql)
-    }
-
-    private static func indexesOnVirtualColumns(of table: String, in source: any RowSource) throws(EngineError)
-        -> [String]
-    {
-        // A virtual column is hidden with the kind 2.
-        let columns = try source.texts(of: "PRAGMA main.table_xinfo(\(table.quoted()))").filter { $0[6] == "2" }
-        var names: [String] = []
+    /// Returns the names of such indexes on a table. They are bytes, because Swift equates some names that SQLite does
+    /// not.
+    static func names(on table: String, in source: any RowSource) throws(EngineError) -> Set<[UInt8]> {
+        // A virtual column is hidden with the kind 2, and an expression has the position -2.
+        let virtual = try source.texts(of: "PRAGMA main.table_xinfo(\(table.quoted()))").filter { $0[6] == "2" }
+        let positions = Set(virtual.map { $0[0] } + ["-2"])
+        var names: Set<[UInt8]> = []
         for index in try source.texts(of: "PRAGMA main.index_list(\(table.quoted()))") {
-            let parts = try source.texts(of: "PRAGMA main.index_xinfo(\(index[1].quoted()))")
-            if parts.contains(where: { part in columns.contains { $0[0] == part[1] } }) { names.append(index[1]) }
+            let (name, isOfConstraint, isPartial) = (index[1], index[3] != "c", index[4] == "1")
+            // A constraint can name only columns.
+            if isOfConstraint, virtual.isEmpty { continue }
+            let parts = try source.texts(of: "PRAGMA main.index_xinfo(\(name.quoted()))")
+            if isPartial || parts.contains(where: { positions.contains($0[1]) }) { names.insert(Array(name.utf8)) }
         }
         return names
-    }
-
-    private static func hasGeneratedColumn(_ table: String) -> Bool {
-        SQLText.withBytes(of: table) { sql in
-            var followsAs = false
-            return SQLTokens(sql).contains { token in
-                exchange(&followsAs, with: token.isWord("AS", in: sql)) && token.isSymbol("(", in: sql)
-            }
-        }
-    }
-
-    /// Returns `true` if the SQL of an index has more than a list of columns with their collations and directions.
-    private static func hasExpression(_ index: String) -> Bool {
-        SQLText.withBytes(of: index) { sql in
-            var expectsName = true
-            for token in SQLTokens(sql).lazy.drop(while: { !$0.isSymbol("(", in: sql) }).dropFirst() {
-                if exchange(&expectsName, with: false) {
-                    guard token.kind == .word || token.kind == .quotedName else { return true }
-                } else if token.isSymbol(",", in: sql) || token.isWord("COLLATE", in: sql) {
-                    expectsName = true
-                } else if !token.isSymbol(")", in: sql), !token.isWord("ASC", in: sql), !token.isWord("DESC", in: sql) {
-                    return true
-                }
-            }
-            return false
-        }
     }
 }

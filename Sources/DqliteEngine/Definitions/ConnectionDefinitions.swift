@@ -194,9 +194,8 @@ final class ConnectionDefinitions {
     // MARK: Changes of the schema
 
     /// Call this before a statement that changes the schema of the database.
-    func willChangeSchema(with sql: String, on connection: Connection) throws(EngineError) {
+    func willChangeSchema(with sql: String) {
         self.changesSchema = true
-        if ComputedIndex.mayBeCreated(by: sql) { connection.indexes?.mayAddIndex = true }
         guard !self.own.isEmpty, let overlay = self.overlay else { return }
         let keys = SchemaText(sql).definitions.intersection(self.own.record.versions.keys)
         self.ledger.introduce(keys.subtracting(self.removed ?? keys), onOverlay: overlay)

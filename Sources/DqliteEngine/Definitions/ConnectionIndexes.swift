@@ -12,6 +12,8 @@ final class ConnectionIndexes {
     private var survivors: [(schemaVersion: Int32, roots: IndexLedger.Roots)] = []
     /// Whether the next commit may add a computed index.
     var mayAddIndex = false
+    /// The table on which the last change of the schema may have created an index.
+    private var indexedTable: String?
     /// Whether the next commit may contain a REINDEX of a client.
     var mayRebuild = false
 
@@ -73,6 +75,12 @@ final class ConnectionIndexes {
             && known.unchecked.map { roots.isSubset(of: $0.union(known.sound)) } != false
     }
 
+    /// Call this before a statement that changes the schema, because that can rename the table of the previous one.
+    func willChangeSchema(indexing table: String?, on connection: Connection) {
+        guard let earlier = exchange(&self.indexedTable, with: table), !self.mayAddIndex else { return }
+        self.mayAddIndex = (try? ComputedIndex.names(on: earlier, in: connection))?.isEmpty != true
+    }
+
     /// Updates the ledger after a commit.
     ///
     /// - Returns: `true` if the transaction has changed the schema of a database that had or has computed indexes.
@@ -84,6 +92,7 @@ final class ConnectionIndexes {
                 verdicts.failures = [:]
             }
         }
+        self.willChangeSchema(indexing: nil, on: connection)
         guard changesSchema, let overlay = self.overlay,
             exchange(&self.mayAddIndex, with: false) || self.ledger.record(ofOverlay: overlay) != nil
         else { return false }

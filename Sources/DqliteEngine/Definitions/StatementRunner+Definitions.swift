@@ -55,7 +55,9 @@ extension StatementRunner {
         guard traits.isSuperset(of: [.isDefinition, .writes]) || self.running.replacement != nil else { return }
         let sql = statement.dumpedTable?.definition ?? statement.sql
         try definitions.checkModule(in: sql)
-        if !traits.contains(.isTemporary) { try definitions.willChangeSchema(with: sql, on: connection) }
+        if traits.contains(.isTemporary) { return }
+        definitions.willChangeSchema(with: sql)
+        connection.indexes?.willChangeSchema(indexing: statement.indexedTable, on: connection)
     }
 
     /// Does the work for which a statement only stands, if it is such a statement.

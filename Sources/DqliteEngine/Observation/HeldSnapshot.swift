@@ -156,10 +156,7 @@ final class HeldSnapshot: Sendable {
 
     func noteReadOfTime() { self.state.withLock { $0.readsTime = true } }
 
-    /// Returns `true` if the time must end the next wait. A client that accepts older results has its own timer.
-    func followsTime(accepting staleness: Duration?) -> Bool {
-        self.state.withLock { $0.readsTime } && (staleness ?? .zero) <= Self.timeStep
-    }
+    var hasReadTime: Bool { self.state.withLock { $0.readsTime } }
 
     /// Call this after the wait has begun, so that the alarm of an earlier wait ends it too.
     func endWaitAfterTimeStep() {

@@ -29,6 +29,8 @@ final class Authorizer {
         var drop: RowsAtRisk.Drop?
         /// The name of the table or virtual table that the statement creates.
         var createdTable: String?
+        /// The table on which the statement creates an index, also one for a constraint.
+        var indexedTable: String?
         /// The table of an ALTER TABLE.
         var alteredTable: String?
         /// The number of milliseconds to which the PRAGMA `busy_timeout` changes the session's timeout.
@@ -255,7 +257,9 @@ final class Authorizer {
             SQLITE_DROP_VIEW, SQLITE_DROP_VTABLE, SQLITE_REINDEX, SQLITE_ANALYZE:
             return self.allowsChange(of: database)
         case SQLITE_INSERT, SQLITE_CREATE_INDEX, SQLITE_CREATE_TABLE, SQLITE_CREATE_TRIGGER, SQLITE_CREATE_VIEW:
+            if action == SQLITE_INSERT, sqlite3_stricmp(first, EmptyTable.name) == 0 { return self.allowsModule(first) }
             if action == SQLITE_CREATE_TABLE { self.findings.createdTable = first.map { String(cString: $0) } }
+            if action == SQLITE_CREATE_INDEX { self.findings.indexedTable = second.map { String(cString: $0) } }
             return self.allowsCreation(in: database)
         case SQLITE_ALTER_TABLE:
             return self.allowsChange(of: first)
@@ -418,6 +422,7 @@ final class Authorizer {
         ("sqlite_dbpage", "clients cannot access the pages of a database"),
         // Sessions share connections, whose statements show what other clients have requested.
         ("sqlite_stmt", "it shows the statements of other clients"),
+        (EmptyTable.name, "it belongs to the engine"),
         ("fsdir", "clients cannot access the node's files"),
         ("zipfile", "clients cannot access the node's files"),
         ("csv", "clients cannot access the node's files"),

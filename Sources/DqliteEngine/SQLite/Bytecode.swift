@@ -69,7 +69,9 @@ enum Bytecode {
             }
             if opcode == "VOpen" { tables.insert(sqlite3_column_text(handle, 5).map { String(cString: $0) } ?? "") }
             if opcodes.contains(opcode) { return true }
-            guard self.calls.contains(opcode), let function = sqlite3_column_text(handle, 5) else { return false }
+            guard self.opcodesOfCalls.contains(opcode), let function = sqlite3_column_text(handle, 5) else {
+                return false
+            }
             // The operand has the form "name(number of arguments)".
             let name = String(String(cString: function).prefix { $0 != "(" })
             return functions.contains(name) && !replacements.contains(DefinitionKey(.function, name))
@@ -136,11 +138,25 @@ enum Bytecode {
     ///
     /// If the statement changes rows, this sets the connection's `changes()` to 0.
     static func callsCount(_ statement: Statement, on connection: Connection) -> Bool? {
+        self.calls(["changes(0)", "total_changes(0)"], statement, on: connection)
+    }
+
+    /// Does the same for any functions, each with its number of arguments.
+    static func calls(_ functions: [String], _ statement: Statement, on connection: Connection) -> Bool? {
         // The fourth operand is the name of the function, with its number of arguments.
         self.allInstructions(of: statement.sql, on: connection) { opcode, handle in
             guard opcode == "Function" else { return true }
             guard let function = sqlite3_column_text(handle, 5) else { return false }
-            return !["changes(0)", "total_changes(0)"].contains(String(cString: function))
+            return !functions.contains(String(cString: function))
+        }.map { !$0 }
+    }
+
+    /// Returns `true` if a statement locks the database for writing, and `nil` if its program cannot be read.
+    static func locksDatabase(_ sql: String, on connection: Connection) -> Bool? {
+        // The first operand is the number of the database, which is 1 for TEMP objects. The second one is not zero if
+        // the transaction writes.
+        self.allInstructions(of: sql, on: connection) { opcode, handle in
+            opcode != "Transaction" || sqlite3_column_int(handle, 2) == 1 || sqlite3_column_int(handle, 3) == 0
         }.map { !$0 }
     }
 
@@ -179,7 +195,7 @@ enum Bytecode {
         connection.authorizer.isOff = true
         defer { connection.authorizer.isOff = false }
         var handle: OpaquePointer?
-        let result = sqlite3_prepare_v2(connection.handle, "EXPLAIN \(sql)", -1, &handle, nil)
+        let result = connection.charged { sqlite3_prepare_v2(connection.handle, "EXPLAIN \(sql)", -1, &handle, nil) }
         guard result == SQLITE_OK, let handle else { return nil }
         defer { sqlite3_finalize(handle) }
         while true {
@@ -216,7 +232,7 @@ enum Bytecode {
         "String8", "Subtract", "Transaction", "VColumn", "VFilter", "VNext", "VOpen", "Variable", "Yield", "ZeroOrNull",
     ]
 
-    private static let calls: Set<String> = [
+    private static let opcodesOfCalls: Set<String> = [
         "AggFinal", "AggInverse", "AggStep", "AggStep1", "AggValue", "Function", "PureFunc",
     ]
 

@@ -1,5 +1,11 @@
 internal import CDqliteSQLite
 
+/// Lets a session continue its `changes()` and `total_changes()` on any connection (rule 19).
+///
+/// SQLite has no function that sets these counters, so the engine replaces both SQL functions with its own, which answer
+/// from ``counts``. That is enough, except in a write that calls `changes()`. SQLite changes its counter after each step
+/// of a trigger, and restores it at the trigger's end, but tells no function about that. Before such a write, the engine
+/// therefore makes SQLite count the right number of rows, by inserting them into the ``EmptyTable``.
 extension Connection {
     /// The results of `changes()` and `total_changes()`.
     struct ChangeCounts: Equatable {
@@ -7,61 +13,108 @@ extension Connection {
         var total: Int64 = 0
     }
 
-    /// The counts of this connection. A session sets them to continue those of its earlier connection.
+    /// How the counts of the session differ from those that SQLite has.
+    struct CountCorrection {
+        fileprivate var offsetOfTotal: Int64 = 0
+        /// The result of `changes()` for as long as SQLite has these counts.
+        fileprivate var latest: (count: Int64, while: ChangeCounts)?
+        /// An EXPLAIN of a write, which sets SQLite's `changes()` to 0, and needs no lock.
+        var clearing: Statement?
+    }
+
+    private var countsOfSQLite: ChangeCounts {
+        ChangeCounts(latest: sqlite3_changes64(self.handle), total: sqlite3_total_changes64(self.handle))
+    }
+
+    /// The counts of the session that uses this connection.
     var counts: ChangeCounts {
-        get { ChangeCounts(latest: sqlite3_changes64(self.handle), total: sqlite3_total_changes64(self.handle)) }
-        set { ChangeCounters.ofLibrary?.store(newValue, in: self.handle) }
+        get {
+            let own = self.countsOfSQLite
+            return ChangeCounts(
+                latest: self.correction.latest.flatMap { $0.while == own ? $0.count : nil } ?? own.latest,
+                total: own.total + self.correction.offsetOfTotal)
+        }
+        set {
+            let own = self.countsOfSQLite
+            self.correction.offsetOfTotal = newValue.total - own.total
+            self.correction.latest = newValue.latest == own.latest ? nil : (newValue.latest, own)
+        }
     }
 
     /// Sets the result of `changes()` to 0 if a statement that would have changed rows could not begin, as SQLite does.
     func resetChanges(of statement: Statement) {
         if statement.traits.contains(.changesRows) { self.counts.latest = 0 }
     }
-}
 
-/// The places in a connection at which SQLite keeps the results of `changes()` and `total_changes()` (rule 19).
-///
-/// SQLite has no function that sets these counters. A replacement of `changes()` cannot be right either: SQLite changes
-/// the counter after each step of a trigger, and restores it at the trigger's end, but tells no function about that.
-/// So the engine finds both counters in a connection of its own, by their values, and assumes no layout.
-struct ChangeCounters {
-    /// The offsets in bytes.
-    private let latest: Int
-    private let total: Int
-
-    /// The places in the library that the process has loaded, or `nil` if the engine must not use that library.
-    static let ofLibrary = ChangeCounters()
-
-    private init?() {
-        var connection: OpaquePointer?
-        defer { sqlite3_close(connection) }
-        guard sqlite3_open(":memory:", &connection) == SQLITE_OK, let connection else { return nil }
-        let memory = UnsafeMutableRawPointer(connection)
-        var latest = Array(stride(from: 0, through: Int(sqlite3_msize(memory)) - 8, by: 8))
-        var total = latest
-        // Each counter gets several values that differ from the other one, and from the last rowid.
-        for sql in [
-            "CREATE TABLE t (a); INSERT INTO t VALUES (1), (2), (3), (4), (5); UPDATE t SET a = a WHERE a < 3",
-            "UPDATE t SET a = a WHERE a < 5", "DELETE FROM t WHERE a < 4",
-        ] {
-            guard sqlite3_exec(connection, sql, nil, nil, nil) == SQLITE_OK else { return nil }
-            latest.removeAll { memory.load(fromByteOffset: $0, as: Int64.self) != sqlite3_changes64(connection) }
-            total.removeAll { memory.load(fromByteOffset: $0, as: Int64.self) != sqlite3_total_changes64(connection) }
+    /// Call this directly before the first step of a statement that writes.
+    ///
+    /// - Parameter mayWriteMain: Whether the session holds the write lock. Otherwise, the statement changes TEMP objects.
+    func prepareCounts(for statement: Statement, mayWriteMain: Bool) throws(ResultCode) {
+        guard self.correction.latest != nil else { return }
+        let (counts, changedTables) = (self.counts, self.authorizer.changedTables)
+        defer { self.authorizer.changedTables = changedTables }
+        // This is the usual case, because each new session begins with 0.
+        if counts.latest == 0 { self.clearChanges() }
+        self.counts = counts
+        guard self.correction.latest != nil else { return }
+        if statement.traits.contains(.dropsTable), mayWriteMain {
+            // SQLite counts the rows of a parent that it drops. Its counter must not be 0, or an empty one would not show.
+            defer { self.counts.latest = counts.latest }
+            return try self.count(1, inMain: true)
         }
-        guard latest.count == 1, total.count == 1 else { return nil }
-        self.latest = latest[0]
-        self.total = total[0]
-        // SQLite must report what the engine stores, and count on from there.
-        self.store(Connection.ChangeCounts(latest: 1 << 40, total: 1 << 50), in: connection)
-        guard sqlite3_changes64(connection) == 1 << 40,
-            sqlite3_exec(connection, "DELETE FROM t", nil, nil, nil) == SQLITE_OK,
-            sqlite3_changes64(connection) == 2, sqlite3_total_changes64(connection) == 1 << 50 + 2
-        else { return nil }
+        guard statement.traits.contains(.changesRows) else { return }
+        // A trigger that calls the function can be newer than the statement.
+        self.refreshSchema()
+        let isCalled = Bytecode.calls(["changes(0)"], statement, on: self) != false
+        self.correction.latest = nil
+        if isCalled { try self.count(counts.latest, inMain: mayWriteMain) }
     }
 
-    fileprivate func store(_ counts: Connection.ChangeCounts, in connection: OpaquePointer) {
-        let memory = UnsafeMutableRawPointer(connection)
-        memory.storeBytes(of: counts.latest, toByteOffset: self.latest, as: Int64.self)
-        memory.storeBytes(of: counts.total, toByteOffset: self.total, as: Int64.self)
+    private func clearChanges() {
+        let clearing =
+            self.correction.clearing ?? .ofEngine("EXPLAIN INSERT INTO \(EmptyTable.name) VALUES (0)", on: self)
+        guard let clearing else { return }
+        self.correction.clearing = clearing
+        self.authorizer.isOff = true
+        defer { self.authorizer.isOff = false }
+        _ = self.charged { clearing.step() }
+        clearing.reset()
+    }
+
+    /// Makes SQLite's own `changes()` return a number. This takes about a quarter of a second for a million.
+    private func count(_ rows: Int64, inMain: Bool) throws(ResultCode) {
+        // Without a CREATE, the table belongs to the main database, so writing it takes the write lock.
+        let table = inMain ? EmptyTable.name : #"temp."dqlite counter""#
+        let rowID = sqlite3_last_insert_rowid(self.handle)
+        if !inMain { try self.forEachRow(of: "CREATE VIRTUAL TABLE \(table) USING \(EmptyTable.name)") { _ in } }
+        defer {
+            if !inMain { try? self.execute("DROP TABLE \(table)") }
+            sqlite3_set_last_insert_rowid(self.handle, rowID)
+        }
+        let insert = """
+            WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i FROM n) INSERT INTO \(table) SELECT i FROM n LIMIT \(rows)
+            """
+        try self.forEachRow(of: insert) { _ in }
+        self.correction.offsetOfTotal -= rows
+    }
+
+    /// Replaces the two functions, and adds the ``EmptyTable``. Returns SQLite's result code.
+    func registerCounts() -> Int32 {
+        let (flags, context) = (SQLITE_UTF8 | SQLITE_INNOCUOUS, Unmanaged.passUnretained(self).toOpaque())
+        let results = [
+            sqlite3_create_function_v2(
+                self.handle, "changes", 0, flags, context,
+                { call, _, _ in
+                    sqlite3_result_int64(call, Connection.of(context: sqlite3_user_data(call)).counts.latest)
+                },
+                nil, nil, nil),
+            sqlite3_create_function_v2(
+                self.handle, "total_changes", 0, flags, context,
+                { call, _, _ in sqlite3_result_int64(call, Connection.of(context: sqlite3_user_data(call)).counts.total)
+                },
+                nil, nil, nil),
+            EmptyTable.register(on: self.handle),
+        ]
+        return results.first { $0 != SQLITE_OK } ?? SQLITE_OK
     }
 }

@@ -28,6 +28,7 @@ final class Connection {
     var indexes: ConnectionIndexes?
     /// The tables that have got a rowid which can be random; see ``watchRowIDs()``.
     var tablesWithLargeRowIDs: Set<String> = []
+    var correction = CountCorrection()
     private let maximumValueSize: Int32
     private let memory = MemoryAccount()
     private let memoryLimits: (statement: Int, connection: Int)?
@@ -71,7 +72,10 @@ final class Connection {
 
     // If statements remain, SQLite closes the connection when the last of them is finalized. Until then, the pager
     // cannot be closed.
-    deinit { sqlite3_close_v2(self.handle) }
+    deinit {
+        self.correction.clearing = nil
+        sqlite3_close_v2(self.handle)
+    }
 
     private func limit(_ limits: EngineConfiguration) {
         // Limit how long a function call can take. SQLite checks for interrupts only between instructions, and a
@@ -95,7 +99,8 @@ final class Connection {
     }
 
     private func configure() throws(EngineError) {
-        let result = self.charged { dqlite_sqlite3_standardize(self.handle) }
+        var result = self.charged { dqlite_sqlite3_standardize(self.handle) }
+        if result == SQLITE_OK { result = self.registerCounts() }
         guard result == SQLITE_OK else {
             throw EngineError(code: UInt64(result), quoting: "cannot use the database: \(self.message)")
         }
@@ -207,7 +212,7 @@ final class Connection {
         return Bytecode.expectsErrors(statement, on: self).map { !$0 } ?? (sqlite3_errcode(self.handle) != SQLITE_ERROR)
     }
 
-    private static func of(context: UnsafeMutableRawPointer?) -> Connection {
+    static func of(context: UnsafeMutableRawPointer?) -> Connection {
         Unmanaged<Connection>.fromOpaque(context!).takeUnretainedValue()
     }
 

@@ -1,4 +1,5 @@
 internal import CDqliteSQLite
+internal import DqliteProtocol
 
 /// An extended SQLite result code.
 struct ResultCode: Error, Equatable {
@@ -14,4 +15,12 @@ struct ResultCode: Error, Equatable {
 
     /// SQLite's description of the code.
     var text: String { String(cString: sqlite3_errstr(self.value)) }
+
+    /// Tells apart the errors for which SQLite has one code, so that no client has to read its messages. ``SelfTest``
+    /// has a case for each.
+    func reason(withMessage message: String) -> FailureReason {
+        guard self.value == SQLITE_ERROR else { return .other }
+        if message.hasPrefix("no such table: ") { return .missingTable }
+        return message.hasPrefix("foreign key mismatch") ? .foreignKeyMismatch : .other
+    }
 }

@@ -53,9 +53,6 @@ package enum SQLiteVersion {
 
     static func check() throws(EngineError) {
         try self.check(running: sqlite3_libversion_number(), isThreadSafe: sqlite3_threadsafe() != 0)
-        guard ChangeCounters.ofLibrary != nil else {
-            throw self.rejection("cannot set the result of changes() in SQLite \(self.running); use another version")
-        }
     }
 
     /// The version of the header does not matter, because the engine calls no function that is newer than ``minimum``.

@@ -59,6 +59,7 @@ enum SelfTest {
             try Self.check(applied ?? ResultCode(SQLITE_CORRUPT), "apply changes on the follower")
             try Self.check(leader.apply(group, at: index), "apply changes on the leader")
         }
+        if let problem = try Self.wrongAssumptionAboutStatements(in: leader) { throw Self.failure(problem) }
         for pager in [leader, follower] {
             try Self.check(pager.beginBackfill(limit: 3).0, "begin a checkpoint")
             let result = pager.runBackfill()

@@ -81,6 +81,8 @@ final class Statement {
     private var hasColumnTypes = false
     /// The number of times that the SQL of the statement, with its views and triggers, contains LIKE or GLOB.
     private(set) var patternCount = 0
+    /// The table on which the statement creates an index, if it does.
+    private(set) var indexedTable: String?
     /// The statement without its values.
     var label = AccountLabel.none
     var immediateAccounts: ImmediateAccounts?
@@ -308,7 +310,8 @@ final class Statement {
         // CREATE … IF NOT EXISTS and DROP … IF EXISTS often change nothing. In that case, they must not wait for other
         // writers.
         if traits.isSuperset(of: [.writes, .isDefinition]),
-            !self.locksDatabase(UnsafeRawBufferPointer(rebasing: sql[start..<tail]), on: connection)
+            case let text = String(decoding: sql[SQLText.firstToken(in: sql, from: start)..<tail], as: UTF8.self),
+            Bytecode.locksDatabase(text, on: connection) == false
         {
             if traits.contains(.changesTemporary) { traits.insert(.isTemporary) } else { traits.remove(.writes) }
         }
@@ -325,6 +328,7 @@ final class Statement {
         #endif
         let statement = Statement(handle: handle, traits: traits)
         statement.patternCount = authorizer.findings.patternCount
+        statement.indexedTable = authorizer.findings.indexedTable
         return Compiled(statement: statement, tail: tail)
     }
 
@@ -348,23 +352,6 @@ final class Statement {
         do { return try connection.texts(of: sql).map { $0[0] } } catch {
             throw ResultCode(Int32(clamping: error.code))
         }
-    }
-
-    /// Returns `true` if a statement locks the database for writing.
-    private static func locksDatabase(_ sql: UnsafeRawBufferPointer, on connection: Connection) -> Bool {
-        let text = String(decoding: sql[SQLText.firstToken(in: sql)...], as: UTF8.self)
-        guard let handle = try? self.compile("EXPLAIN \(text)", on: connection) else { return true }
-        defer { sqlite3_finalize(handle) }
-        while sqlite3_step(handle) == SQLITE_ROW {
-            // The columns are the address, the opcode, and its operands. The first operand is the number of the
-            // database, which is 1 for TEMP objects. The second one is not zero if the transaction writes.
-            if let opcode = sqlite3_column_text(handle, 1), String(cString: opcode) == "Transaction",
-                sqlite3_column_int(handle, 2) != 1, sqlite3_column_int(handle, 3) != 0
-            {
-                return true
-            }
-        }
-        return false
     }
 
     private static func traits(

@@ -120,7 +120,7 @@ package final class EngineSession: Sendable {
 
     /// Closes the held snapshot, and responds when a commit or the time may have changed what was read from it.
     func awaitChange(_ context: RequestContext, _ sink: any ResponseSink) {
-        let followsTime: Bool = self.runner.snapshot.followsTime(accepting: context.staleness)
+        let followsTime = !context.hasOwnTimer && self.runner.snapshot.hasReadTime
         guard let pages = self.runner.snapshot.end(),
             self.database.watchers.withLock({ $0.wait(self.number, for: pages, sink) })
         else { return sink.changed() }

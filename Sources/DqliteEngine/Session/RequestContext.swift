@@ -21,6 +21,8 @@ package struct RequestContext: Hashable, Sendable {
     package var mayAwaitChange = true
     /// Whether the request runs nothing, and waits for a change of what the session has read from that snapshot.
     package var awaitsChange = false
+    /// Whether only a commit ends that wait, even if a query has read the time.
+    package var hasOwnTimer = false
     /// Whether a result contains the declared types of its columns.
     package var wantsDeclaredTypes = false
     /// Whether the last response has a `StatementEnd`.
@@ -74,6 +76,8 @@ package struct RequestContext: Hashable, Sendable {
         self.minimumIndex = LogIndex(header.minimumCommitIndex)
         self.holdsSnapshot = header.holdsSnapshot
         self.mayAwaitChange = !header.awaitsNoChange
+        // Clients of 0.10.0 say this by accepting data that is older than a second.
+        self.hasOwnTimer = header.hasOwnTimer || header.maximumStalenessMilliseconds > 1000
         self.wantsDeclaredTypes = header.wantsDeclaredTypes
         self.acceptsEarlyResponse = header.acceptsEarlyResponse
         self.wantsEnd = header.wantsEnd

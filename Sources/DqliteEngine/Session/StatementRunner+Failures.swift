@@ -12,6 +12,7 @@ extension StatementRunner {
         }
         if UInt64(code.value) == FailureCode.notLeader { return self.database.lastLoss.errorOfBystander }
         var error = EngineError(code: UInt64(code.value), message: self.message(of: code))
+        error.reason = code.reason(withMessage: error.message)
         error.mayQuote = error.message != code.text && self.connection?.isForeign(error.message) == true
         if code.value == SQLITE_CORRUPT | 3 << 8 {
             error.message +=

@@ -100,6 +100,11 @@ extension StatementRunner {
                 try self.bind()
                 try self.checkDates(of: statement, on: connection, at: thread)
                 try self.work(for: statement, on: connection)
+                if statement.traits.contains(.writes) {
+                    do { try connection.prepareCounts(for: statement, mayWriteMain: self.holdsWriteLock) } catch {
+                        throw self.failure(error)
+                    }
+                }
                 let isCheck = execution.batch?.isChecking == true
                 if isCheck || execution.context.wantsDigest { execution.run.stream.digest = RowsDigest() }
                 if isInBatch
@@ -196,7 +201,7 @@ extension StatementRunner {
         // A client can lose its right while its transaction is open.
         let commits = self.holdsWriteLock && statement.traits.contains(.mayCommit)
         if let denial = execution.context.writeDenial, commits || statement.traits.contains(.writes) {
-            throw EngineError(code: FailureCode.notAuthorized, message: denial)
+            throw EngineError(code: FailureCode.notAuthorized, reason: .notPermitted, message: denial)
         }
         let isForBatch = self.batchNeedsWriteLock
         guard statement.traits.contains(.writes) || isForBatch else { return nil }

@@ -74,7 +74,7 @@ extension EngineError {
                 message: "interrupted: the request took longer than its timeout of \(timeout.text)")
         case .statementTooLong(let limit):
             self.init(
-                code: FailureCode.interrupted,
+                code: FailureCode.interrupted, reason: .tooLong,
                 message: "interrupted: the request ran for longer than \(limit.text), which is the limit of this node "
                     + "(--maximum-statement-duration)")
         case .threadNeeded(let duration):
@@ -87,7 +87,7 @@ extension EngineError {
         case .ended:
             self.init(code: FailureCode.interrupted, message: "interrupted: an administrator has ended the session")
         case .engineClosing(let reason):
-            self.init(code: FailureCode.interrupted, message: "interrupted: \(reason)")
+            self.init(code: FailureCode.interrupted, reason: .databasesClosed, message: "interrupted: \(reason)")
         case .overlapping:
             self.init(code: FailureCode.misuse, message: "another request of this session is still running")
         case .overloaded:
@@ -106,7 +106,7 @@ extension EngineError {
             self.isOverload = true
         case .transactionTooLong(let limit):
             self.init(
-                code: FailureCode.abortRollback,
+                code: FailureCode.abortRollback, reason: .tooLong,
                 message: "the transaction was rolled back because it was open for longer than \(limit.text)")
         case .transactionIdle(let limit):
             self.init(

@@ -201,7 +201,7 @@ public final class DqliteNode: Service {
     {
         self.start.succeed(())
         let reason = "it waits for disk space, because its files cannot grow: \(error)"
-        return try await self.outage.announce(reason, as: place.id, at: place.address) {
+        return try await self.outage.announce(reason, of: .noSpace, as: place.id, at: place.address) {
             await self.space.wait(after: error, in: directory)
         }
     }

@@ -348,7 +348,7 @@ extension Member: Administration {
         guard let obstacle = self.enrollment.obstacle.current else { return report }
         if report.members.isEmpty {
             report.waiting = true
-            report.problem = obstacle
+            report.setProblem(obstacle)
         } else {
             report.warnings.append(obstacle)
         }

@@ -44,16 +44,18 @@ final class Outage: Sendable {
         report.members = state.view.configuration.servers.map {
             MemberReport(serverID: $0.id.rawValue, address: $0.address, role: $0.role.serverRole)
         }
-        report.problem = (state.failure?.message ?? state.damage?.problem ?? "").printable
+        let problem = state.failure?.message ?? state.damage?.problem ?? ""
+        report.setProblem(problem.printable, state.failure?.lacksSpace == true ? .noSpace : .unspecified)
         self.known.withLock { $0 = (report, true) }
     }
 
     /// Responds to requests for the status while a closure waits. The reason remains until a member has started.
-    func announce(_ reason: String, as id: UInt64?, at address: SocketAddress, while wait: () async throws -> Bool)
-        async throws -> Bool
-    {
+    func announce(
+        _ reason: String, of kind: ProblemKind = .unspecified, as id: UInt64?, at address: SocketAddress,
+        while wait: () async throws -> Bool
+    ) async throws -> Bool {
         self.known.withLock {
-            $0.report.problem = reason.printable
+            $0.report.setProblem(reason.printable, kind)
             $0.report.serverID = id ?? 0
         }
         let (configuration, metrics) = (self.configuration, NodeMetrics())

@@ -65,18 +65,19 @@ import Testing
         #expect(self.row(DqliteError(.transactionEnded, underlyingError: DqliteError(.noLeader))) == "---------")
     }
 
-    @Test func messagesHaveCauses() {
-        let table: [(UInt64, String, DqliteError.Cause?)] = [
-            (1, "unrecognized schema version", .unknownRevision),
-            (23, "not authorized: no right", .notAuthorized), (23, "the node requires TLS; give", .requiresTLS),
-            (1, "foreign key mismatch - t", .foreignKeyMismatch), (23, "not authorized", nil),
-            (1811, "not authorized: by a trigger", nil),
+    @Test func messageCountsOnlyIfTheResponseHasNoReason() {
+        let table: [(UInt64, String, FailureReason)] = [
+            (23, "not authorized: no right", .notPermitted), (23, "the node requires TLS; give", .notEncrypted),
+            (1, "foreign key mismatch - t", .foreignKeyMismatch), (23, "not authorized", .other),
+            (1811, "not authorized: by a trigger", .other), (1811, "interrupted: the node is a trigger", .other),
         ]
-        for (code, message, cause) in table {
-            let error = DqliteError(.sqlite, server: self.server(code, message))
-            #expect(error.cause == cause, "\(message)")
-            #expect(DqliteError(.connectFailed, underlyingError: error).isDenied == (cause == .notAuthorized))
-            #expect(DqliteError(.sqlite, message: message).cause == nil)
+        for (code, message, reason) in table {
+            var failure = FailureResponse(code: code, message: message)
+            let error = DqliteError(.sqlite, server: .init(failure.withMissingFields))
+            #expect(error.server?.reason == reason, "\(message)")
+            #expect(DqliteError(.connectFailed, underlyingError: error).isDenied == (reason == .notPermitted))
+            failure.reason = .tooLong
+            #expect(failure.withMissingFields.reason == .tooLong)
         }
     }
 }

@@ -63,6 +63,102 @@ public nonisolated enum Dqlite_ServerRole: SwiftProtobuf.Enum, Swift.CaseIterabl
 
 }
 
+public nonisolated enum Dqlite_FailureReason: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case unspecified // = 0
+  case other // = 1
+  case notPermitted // = 2
+  case notEncrypted // = 3
+  case tooLong // = 4
+  case databasesClosed // = 5
+  case missingTable // = 6
+  case foreignKeyMismatch // = 7
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .unspecified
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .other
+    case 2: self = .notPermitted
+    case 3: self = .notEncrypted
+    case 4: self = .tooLong
+    case 5: self = .databasesClosed
+    case 6: self = .missingTable
+    case 7: self = .foreignKeyMismatch
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .other: return 1
+    case .notPermitted: return 2
+    case .notEncrypted: return 3
+    case .tooLong: return 4
+    case .databasesClosed: return 5
+    case .missingTable: return 6
+    case .foreignKeyMismatch: return 7
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Dqlite_FailureReason] = [
+    .unspecified,
+    .other,
+    .notPermitted,
+    .notEncrypted,
+    .tooLong,
+    .databasesClosed,
+    .missingTable,
+    .foreignKeyMismatch,
+  ]
+
+}
+
+public nonisolated enum Dqlite_ProblemKind: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case unspecified // = 0
+  case noSpace // = 1
+  case stuck // = 2
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .unspecified
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .noSpace
+    case 2: self = .stuck
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .noSpace: return 1
+    case .stuck: return 2
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Dqlite_ProblemKind] = [
+    .unspecified,
+    .noSpace,
+    .stuck,
+  ]
+
+}
+
 public nonisolated enum Dqlite_WriteOutcome: SwiftProtobuf.Enum, Swift.CaseIterable {
   public typealias RawValue = Int
   case unspecified // = 0
@@ -856,6 +952,11 @@ public nonisolated struct Dqlite_FailureResponse: @unchecked Sendable {
     set {_uniqueStorage()._isOverload = newValue}
   }
 
+  public var reason: Dqlite_FailureReason {
+    get {_storage._reason}
+    set {_uniqueStorage()._reason = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1424,6 +1525,11 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._accessSettings = newValue}
   }
 
+  public var problemKind: Dqlite_ProblemKind {
+    get {_storage._problemKind}
+    set {_uniqueStorage()._problemKind = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1777,6 +1883,14 @@ fileprivate nonisolated let _protobuf_package = "dqlite"
 
 nonisolated extension Dqlite_ServerRole: SwiftProtobuf._ProtoNameProviding {
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0SERVER_ROLE_VOTER\0\u{1}SERVER_ROLE_STANDBY\0\u{1}SERVER_ROLE_SPARE\0")
+}
+
+nonisolated extension Dqlite_FailureReason: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0FAILURE_REASON_UNSPECIFIED\0\u{1}FAILURE_REASON_OTHER\0\u{1}FAILURE_REASON_NOT_PERMITTED\0\u{1}FAILURE_REASON_NOT_ENCRYPTED\0\u{1}FAILURE_REASON_TOO_LONG\0\u{1}FAILURE_REASON_DATABASES_CLOSED\0\u{1}FAILURE_REASON_MISSING_TABLE\0\u{1}FAILURE_REASON_FOREIGN_KEY_MISMATCH\0")
+}
+
+nonisolated extension Dqlite_ProblemKind: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0PROBLEM_KIND_UNSPECIFIED\0\u{1}PROBLEM_KIND_NO_SPACE\0\u{1}PROBLEM_KIND_STUCK\0")
 }
 
 nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
@@ -3226,7 +3340,7 @@ nonisolated extension Dqlite_WeightRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FailureResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0\u{3}is_overload\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}code\0\u{1}message\0\u{1}outcome\0\u{3}leader_address\0\u{3}awaited_write_lock\0\u{3}unknown_request\0\u{3}failed_statement\0\u{3}is_safe_to_log\0\u{1}end\0\u{3}awaits_definition\0\u{3}is_overload\0\u{1}reason\0")
 
   fileprivate class _StorageClass {
     var _code: UInt64 = 0
@@ -3240,6 +3354,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
     var _end: Dqlite_StatementEnd? = nil
     var _awaitsDefinition: Bool = false
     var _isOverload: Bool = false
+    var _reason: Dqlite_FailureReason = .unspecified
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -3261,6 +3376,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       _end = source._end
       _awaitsDefinition = source._awaitsDefinition
       _isOverload = source._isOverload
+      _reason = source._reason
     }
   }
 
@@ -3290,6 +3406,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
         case 9: try { try decoder.decodeSingularMessageField(value: &_storage._end) }()
         case 10: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsDefinition) }()
         case 11: try { try decoder.decodeSingularBoolField(value: &_storage._isOverload) }()
+        case 12: try { try decoder.decodeSingularEnumField(value: &_storage._reason) }()
         default: break
         }
       }
@@ -3335,6 +3452,9 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
       if _storage._isOverload != false {
         try visitor.visitSingularBoolField(value: _storage._isOverload, fieldNumber: 11)
       }
+      if _storage._reason != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._reason, fieldNumber: 12)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3355,6 +3475,7 @@ nonisolated extension Dqlite_FailureResponse: SwiftProtobuf.Message, SwiftProtob
         if _storage._end != rhs_storage._end {return false}
         if _storage._awaitsDefinition != rhs_storage._awaitsDefinition {return false}
         if _storage._isOverload != rhs_storage._isOverload {return false}
+        if _storage._reason != rhs_storage._reason {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -4179,7 +4300,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0\u{1}renewed\0\u{3}access_settings\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0\u{1}renewed\0\u{3}access_settings\0\u{3}problem_kind\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -4217,6 +4338,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _foreignNodes: [String] = []
     var _renewed: Bool = false
     var _accessSettings: [Dqlite_LeaderSetting] = []
+    var _problemKind: Dqlite_ProblemKind = .unspecified
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4262,6 +4384,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _foreignNodes = source._foreignNodes
       _renewed = source._renewed
       _accessSettings = source._accessSettings
+      _problemKind = source._problemKind
     }
   }
 
@@ -4315,6 +4438,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 42: try { try decoder.decodeRepeatedStringField(value: &_storage._foreignNodes) }()
         case 43: try { try decoder.decodeSingularBoolField(value: &_storage._renewed) }()
         case 44: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessSettings) }()
+        case 45: try { try decoder.decodeSingularEnumField(value: &_storage._problemKind) }()
         default: break
         }
       }
@@ -4432,6 +4556,9 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._accessSettings.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._accessSettings, fieldNumber: 44)
       }
+      if _storage._problemKind != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._problemKind, fieldNumber: 45)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -4476,6 +4603,7 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._foreignNodes != rhs_storage._foreignNodes {return false}
         if _storage._renewed != rhs_storage._renewed {return false}
         if _storage._accessSettings != rhs_storage._accessSettings {return false}
+        if _storage._problemKind != rhs_storage._problemKind {return false}
         return true
       }
       if !storagesAreEqual {return false}

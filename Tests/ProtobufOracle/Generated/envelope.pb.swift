@@ -171,6 +171,11 @@ public nonisolated struct Dqlite_Request: @unchecked Sendable {
     set {_uniqueStorage()._awaitsNoChange = newValue}
   }
 
+  public var hasOwnTimer_p: Bool {
+    get {_storage._hasOwnTimer_p}
+    set {_uniqueStorage()._hasOwnTimer_p = newValue}
+  }
+
   public var body: OneOf_Body? {
     get {return _storage._body}
     set {_uniqueStorage()._body = newValue}
@@ -826,7 +831,7 @@ nonisolated extension Dqlite_ReadConsistency: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{4}\u{2}in_transaction\0\u{2}\u{4}database\0\u{2}\u{2}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}E\u{4}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{3}resume_cluster\0\u{4}k\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{4}\u{2}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{3}awaits_no_change\0\u{c}\u{d}\u{1}\u{c}\u{13}\u{1}\u{c}T\u{4}\u{18}\u{c}l\u{f}\u{1}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{3}session_id\0\u{3}timeout_ms\0\u{1}window\0\u{3}read_consistency\0\u{3}maximum_staleness_ms\0\u{3}minimum_commit_index\0\u{3}exactly_once_session\0\u{3}exactly_once_sequence\0\u{1}cancel\0\u{1}grant\0\u{3}close_session\0\u{4}\u{2}in_transaction\0\u{2}\u{4}database\0\u{2}\u{2}leader\0\u{1}client\0\u{1}heartbeat\0\u{1}open\0\u{1}prepare\0\u{1}exec\0\u{1}query\0\u{1}finalize\0\u{3}exec_sql\0\u{3}query_sql\0\u{1}interrupt\0\u{1}connect\0\u{1}add\0\u{1}assign\0\u{1}remove\0\u{1}dump\0\u{1}cluster\0\u{1}transfer\0\u{1}describe\0\u{1}weight\0\u{4}E\u{4}delete_database\0\u{1}status\0\u{1}verify\0\u{3}list_databases\0\u{3}raise_version\0\u{1}upload\0\u{1}resolve\0\u{3}resolve_rows\0\u{3}await_change\0\u{3}atomic_batch\0\u{3}list_sessions\0\u{3}end_session\0\u{3}optimistic_batch\0\u{3}list_costs\0\u{3}begin_turn\0\u{1}replay\0\u{3}resume_session\0\u{3}resume_cluster\0\u{4}k\u{a}sends_heartbeats\0\u{3}wants_declared_types\0\u{3}wants_commit_index\0\u{3}holds_snapshot\0\u{4}\u{2}accepts_early_response\0\u{3}wants_end\0\u{3}wants_digest\0\u{3}wants_session_state\0\u{3}awaits_no_change\0\u{3}has_own_timer\0\u{c}\u{d}\u{1}\u{c}\u{13}\u{1}\u{c}T\u{4}\u{18}\u{c}l\u{f}\u{1}")
 
   fileprivate class _StorageClass {
     var _requestID: UInt64 = 0
@@ -849,6 +854,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _wantsDigest: Bool = false
     var _wantsSessionState: Bool = false
     var _awaitsNoChange: Bool = false
+    var _hasOwnTimer_p: Bool = false
     var _body: Dqlite_Request.OneOf_Body?
 
       // This property is used as the initial default value for new instances of the type.
@@ -880,6 +886,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _wantsDigest = source._wantsDigest
       _wantsSessionState = source._wantsSessionState
       _awaitsNoChange = source._awaitsNoChange
+      _hasOwnTimer_p = source._hasOwnTimer_p
       _body = source._body
     }
   }
@@ -1452,6 +1459,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 1007: try { try decoder.decodeSingularBoolField(value: &_storage._wantsDigest) }()
         case 1008: try { try decoder.decodeSingularBoolField(value: &_storage._wantsSessionState) }()
         case 1009: try { try decoder.decodeSingularBoolField(value: &_storage._awaitsNoChange) }()
+        case 1010: try { try decoder.decodeSingularBoolField(value: &_storage._hasOwnTimer_p) }()
         default: break
         }
       }
@@ -1694,6 +1702,9 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
       if _storage._awaitsNoChange != false {
         try visitor.visitSingularBoolField(value: _storage._awaitsNoChange, fieldNumber: 1009)
       }
+      if _storage._hasOwnTimer_p != false {
+        try visitor.visitSingularBoolField(value: _storage._hasOwnTimer_p, fieldNumber: 1010)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1723,6 +1734,7 @@ nonisolated extension Dqlite_Request: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._wantsDigest != rhs_storage._wantsDigest {return false}
         if _storage._wantsSessionState != rhs_storage._wantsSessionState {return false}
         if _storage._awaitsNoChange != rhs_storage._awaitsNoChange {return false}
+        if _storage._hasOwnTimer_p != rhs_storage._hasOwnTimer_p {return false}
         if _storage._body != rhs_storage._body {return false}
         return true
       }

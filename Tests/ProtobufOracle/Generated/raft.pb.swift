@@ -430,8 +430,6 @@ public nonisolated struct Dqlite_SnapshotProgress: Sendable {
 
   public var size: UInt64 = 0
 
-  public var acceptsLoss: Bool = false
-
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1388,7 +1386,7 @@ nonisolated extension Dqlite_SnapshotAccepted: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SnapshotProgress"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0\u{3}accepts_loss\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}size\0\u{b}accepts_loss\0\u{c}\u{2}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1397,7 +1395,6 @@ nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProto
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.size) }()
-      case 2: try { try decoder.decodeSingularBoolField(value: &self.acceptsLoss) }()
       default: break
       }
     }
@@ -1407,15 +1404,11 @@ nonisolated extension Dqlite_SnapshotProgress: SwiftProtobuf.Message, SwiftProto
     if self.size != 0 {
       try visitor.visitSingularUInt64Field(value: self.size, fieldNumber: 1)
     }
-    if self.acceptsLoss != false {
-      try visitor.visitSingularBoolField(value: self.acceptsLoss, fieldNumber: 2)
-    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_SnapshotProgress, rhs: Dqlite_SnapshotProgress) -> Bool {
     if lhs.size != rhs.size {return false}
-    if lhs.acceptsLoss != rhs.acceptsLoss {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

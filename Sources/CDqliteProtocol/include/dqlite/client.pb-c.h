@@ -117,6 +117,62 @@ typedef enum _Dqlite__ServerRole {
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__SERVER_ROLE)
 } Dqlite__ServerRole;
 /*
+ * Why a request has failed, where its code has several meanings. Treat an unknown value like FAILURE_REASON_OTHER.
+ */
+typedef enum _Dqlite__FailureReason {
+  /*
+   * The node did not report the reason. The dqlite encoding has no field for it, and neither has release 0.10.0.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_UNSPECIFIED = 0,
+  /*
+   * None of the following reasons applies.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_OTHER = 1,
+  /*
+   * The permissions of the client do not allow the request.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_NOT_PERMITTED = 2,
+  /*
+   * The node accepts only connections with TLS.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_NOT_ENCRYPTED = 3,
+  /*
+   * The statement or its transaction has exceeded the node's limit for its duration.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_TOO_LONG = 4,
+  /*
+   * The node is stopping, or replacing its databases.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_DATABASES_CLOSED = 5,
+  /*
+   * The statement names a table or a view that does not exist.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_MISSING_TABLE = 6,
+  /*
+   * A foreign key refers to columns that are missing or not unique, so SQLite cannot check it.
+   */
+  DQLITE__FAILURE_REASON__FAILURE_REASON_FOREIGN_KEY_MISMATCH = 7
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FAILURE_REASON)
+} Dqlite__FailureReason;
+/*
+ * What a node with a problem needs.
+ */
+typedef enum _Dqlite__ProblemKind {
+  /*
+   * The node has no problem, or none of the following kinds.
+   */
+  DQLITE__PROBLEM_KIND__PROBLEM_KIND_UNSPECIFIED = 0,
+  /*
+   * Its log or its databases cannot grow. Its data is intact, and it needs disk space.
+   */
+  DQLITE__PROBLEM_KIND__PROBLEM_KIND_NO_SPACE = 1,
+  /*
+   * It cannot apply an entry, or write a checkpoint. Its data is intact, and it may need disk space or memory.
+   */
+  DQLITE__PROBLEM_KIND__PROBLEM_KIND_STUCK = 2
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__PROBLEM_KIND)
+} Dqlite__ProblemKind;
+/*
  * The outcome of a write whose request failed.
  */
 typedef enum _Dqlite__WriteOutcome {
@@ -1132,6 +1188,10 @@ struct  Dqlite__FailureResponse
    * Whether the node has refused a write because more arrive than it can run. Repeating it soon adds to the overload.
    */
   protobuf_c_boolean is_overload;
+  /*
+   * The reason, so that no client needs to read the message.
+   */
+  Dqlite__FailureReason reason;
   Dqlite__FailureResponse__OptionalEndCase optional_end_case;
   union {
     Dqlite__StatementEnd *end;
@@ -1139,7 +1199,7 @@ struct  Dqlite__FailureResponse
 };
 #define DQLITE__FAILURE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__failure_response__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, DQLITE__WRITE_OUTCOME__WRITE_OUTCOME_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, DQLITE__FAILURE_REASON__FAILURE_REASON_UNSPECIFIED, DQLITE__FAILURE_RESPONSE__OPTIONAL_END__NOT_SET, {0} }
 
 
 typedef enum {
@@ -1797,6 +1857,10 @@ struct  Dqlite__NodeReport
    */
   size_t n_access_settings;
   Dqlite__LeaderSetting **access_settings;
+  /*
+   * The kind of `problem`.
+   */
+  Dqlite__ProblemKind problem_kind;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1804,7 +1868,7 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__PROBLEM_KIND__PROBLEM_KIND_UNSPECIFIED, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
 
 
 /*
@@ -4012,6 +4076,8 @@ typedef void (*Dqlite__MetadataResponse_Closure)
 /* --- descriptors --- */
 
 extern const ProtobufCEnumDescriptor    dqlite__server_role__descriptor;
+extern const ProtobufCEnumDescriptor    dqlite__failure_reason__descriptor;
+extern const ProtobufCEnumDescriptor    dqlite__problem_kind__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__write_outcome__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__feature__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__leader_request__descriptor;

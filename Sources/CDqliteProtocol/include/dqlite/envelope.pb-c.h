@@ -206,6 +206,11 @@ struct  Dqlite__Request
    * follow. If one does, it ends at once.
    */
   protobuf_c_boolean awaits_no_change;
+  /*
+   * For an AwaitChangeRequest: the client repeats its queries on a timer of its own, so only a commit ends the wait,
+   * even if a query has read the current time.
+   */
+  protobuf_c_boolean has_own_timer;
   Dqlite__Request__BodyCase body_case;
   union {
     /*
@@ -262,7 +267,7 @@ struct  Dqlite__Request
 };
 #define DQLITE__REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__request__descriptor) \
-    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
+    , 0, 0, 0, 0, DQLITE__READ_CONSISTENCY__READ_CONSISTENCY_DEFAULT, 0, 0, 0, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, DQLITE__REQUEST__BODY__NOT_SET, {0} }
 
 
 /*

@@ -1,7 +1,7 @@
 /// The secret of a cluster, and the forms in which other nodes may use it.
 ///
 /// The same line of settings can give two nodes different text: a settings file drops its quotes, but Docker's
-/// `--env-file` keeps them. A node of 0.9.0 also offers a variable with the line break at its end.
+/// `--env-file` keeps them.
 package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectable {
     static let minimumSize = 16
 
@@ -21,9 +21,7 @@ package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectab
     var alternative: [UInt8]? { self.previous ?? (self.written == self.bytes ? nil : self.written) }
 
     /// The keys with which another node may prove that it knows the secret.
-    var keys: [[UInt8]] {
-        [self.written, self.bytes, self.bytes + [10], self.bytes + [13, 10], self.previous].compactMap(\.self)
-    }
+    var keys: [[UInt8]] { [self.written, self.bytes, self.previous].compactMap(\.self) }
 
     static func withoutLineBreaks(_ bytes: [UInt8]) -> [UInt8] {
         var bytes = bytes

@@ -28,7 +28,9 @@ extension EngineError {
             outcome: .unknown)
     }
     static var isReceiving: EngineError {
-        .rejected(FailureCode.cannotOpen, "the node is receiving a snapshot from the leader; ask another node")
+        EngineError(
+            code: FailureCode.cannotOpen, reason: .databasesClosed,
+            message: "the node is receiving a snapshot from the leader; ask another node")
     }
     static var noDatabase: EngineError { .rejected(FailureCode.notFound, "no database opened") }
     static var databaseIsOpen: EngineError { .busy("a database for this connection is already open") }
@@ -51,6 +53,7 @@ extension EngineError {
     /// The error as a response to a client.
     package var response: Response.Body {
         var failure = FailureResponse(code: self.code, message: self.message, outcome: self.outcome)
+        failure.reason = self.reason
         failure.awaitedWriteLock = self.awaitedWriteLock
         failure.failedStatement = UInt64(self.failedStatement)
         failure.unknownRequest = self == .unknownRequest

@@ -13,21 +13,21 @@ extension RaftCore {
         let hasContact = self.raft.role == .leader || self.raft.leaderSilence <= self.settings.electionTimeout * 2
         report.leaderID = hasContact ? self.raft.leader?.rawValue ?? 0 : 0
         report.commitIndex = self.raft.commitIndex.rawValue
-        if self.raft.isRestored { report.problem = "its data directory is an old copy" }
-        if self.filesAreFull { report.problem = "its databases cannot grow; the disk is full" }
-        if self.shortages.log.exists { report.problem = "its log cannot grow; the disk may be full" }
-        if let problem = self.shortages.apply.problem { report.problem = "it cannot apply entries: \(problem)" }
-        let awaited: [Configuration.Server] = self.awaitedVoters
-        if let wait = self.wait { report.problem = "it waits \(wait.advice)" }
+        if self.raft.isRestored { report.setProblem("its data directory is an old copy") }
+        if self.filesAreFull { report.setProblem("its databases cannot grow; the disk is full", .noSpace) }
+        if self.shortages.log.exists { report.setProblem("its log cannot grow; the disk may be full", .noSpace) }
+        if let problem = self.shortages.apply.problem {
+            report.setProblem("it cannot apply entries: \(problem)", .stuck)
+        }
+        if let wait = self.wait { report.setProblem("it waits \(wait.advice)") }
         report.renewed = self.raft.isRenewed
-        let peers = self.raft.peers
-        let unknown: [Configuration.Server] = awaited.filter { self.raft.configuration[$0.id] == nil }
-        report.members = (self.raft.configuration.servers + unknown).map { server in
+        let (peers, awaited) = (self.raft.peers, self.raft.awaitedVoters)
+        report.members = self.raft.configuration.servers.map { server in
             var member = MemberReport(
                 serverID: server.id.rawValue, address: server.address, role: server.role.serverRole)
             member.awaitsVote = server.awaitsVote
             member.automatic = server.isAutomatic
-            member.awaited = awaited.contains(server)
+            member.awaited = awaited.contains(server.id)
             guard let peer = peers.first(where: { $0.id == server.id }) else { return member }
             member.follows = true
             member.needsSnapshot = peer.needsSnapshot
@@ -37,6 +37,11 @@ extension RaftCore {
             member.stallMilliseconds = self.followerStalls[peer.id].wholeMilliseconds
             return member
         }
+        for id in awaited where self.raft.configuration[id] == nil {
+            var member = MemberReport(serverID: id.rawValue, address: "", role: .standby)
+            member.awaited = true
+            report.members.append(member)
+        }
         return report
     }
 
@@ -45,6 +50,14 @@ extension RaftCore {
         let slow = self.lastContact[peer.id].map { now - $0 + self.settings.electionTimeout }
         let known = [peer.acknowledged.map { now - $0 }, slow].compactMap(\.self).min()
         return known ?? self.firstAttempt[peer.id].map { now - $0 } ?? .zero
+    }
+}
+
+extension NodeReport {
+    /// Replaces the problem that the report has, together with its kind.
+    mutating func setProblem(_ problem: String, _ kind: ProblemKind = .unspecified) {
+        self.problem = problem
+        self.problemKind = kind
     }
 }
 
@@ -64,8 +77,8 @@ extension Membership {
         report.serving = self.driver.isServing
         report.appliedIndex = self.driver.appliedIndex.rawValue
         let state = self.state.current
-        if state.isDisputed { report.problem = "its databases differ from other copies" }
-        if let damage = state.damage { report.problem = damage.problem }
+        if state.isDisputed { report.setProblem("its databases differ from other copies") }
+        if let damage = state.damage { report.setProblem(damage.problem) }
         for position in report.members.indices where report.members[position].follows {
             let id = NodeID(report.members[position].id)
             report.members[position].connectionError = self.transport.failure(of: id) ?? ""

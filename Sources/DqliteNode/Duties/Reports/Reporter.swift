@@ -34,7 +34,7 @@ struct Reporter: Sendable {
                 report.problem = "it is replacing damaged files"
             }
             if report.problem.isEmpty, let name = self.data.engines.engine?.failingCheckpoint {
-                report.problem = "it cannot write a checkpoint of the database \(name.debugDescription)"
+                report.setProblem("it cannot write a checkpoint of the database \(name.debugDescription)", .stuck)
             }
             report.describeMachine(of: self.data.directory.path)
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning, self.settingWarning].compactMap(

@@ -28,7 +28,7 @@ extension RaftCore {
         /// This node does not vote.
         case waiting(Wait)
         /// An operator has ended the wait for these voters.
-        case resumed([Configuration.Server])
+        case resumed([AwaitedVoter])
         /// The node cannot save its pulse and its sightings. The text says why.
         case cannotSaveWitnessState(String)
         /// This node has no permissions, but a healthy voter has.

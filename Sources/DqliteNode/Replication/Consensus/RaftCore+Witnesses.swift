@@ -17,19 +17,15 @@ extension RaftCore {
 
     private static let reminderInterval = Duration.seconds(600)
 
-    /// The voters without which this node does not vote.
-    var awaitedVoters: [Configuration.Server] { self.raft.awaitedVoters.map(self.voter) }
-
     /// The reason why this node helps to elect no leader until an operator acts, or `nil` if there is none.
     var wait: Wait? {
         if self.raft.isStranded { return .forVote }
-        let voters: [Configuration.Server] = self.awaitedVoters
+        let voters = self.raft.awaitedVoters.map(self.voter)
         return voters.isEmpty ? nil : .forVoters(voters, isExposed: self.raft.isRestored)
     }
 
-    /// A restored node does not know the address of a member that has joined after its copy was made.
-    private func voter(_ id: NodeID) -> Configuration.Server {
-        self.raft.configuration[id] ?? Configuration.Server(id: id, address: "", role: .standBy)
+    private func voter(_ id: NodeID) -> AwaitedVoter {
+        AwaitedVoter(id: id, address: self.raft.configuration[id]?.address)
     }
 
     /// During its first election timeout, a node without a leader asks the others whether they have seen its directory
@@ -72,7 +68,7 @@ extension RaftCore {
 
     mutating func resume(_ done: @escaping Done) {
         do throws(ResumeRefusal) {
-            let absent: [Configuration.Server] = try self.raft.resume().map(self.voter)
+            let absent = try self.raft.resume().map(self.voter)
             if !absent.isEmpty { self.actions.notices.append(.resumed(absent)) }
             self.actions.done.append { done(.success(())) }
         } catch {
@@ -84,11 +80,5 @@ extension RaftCore {
                 }
             self.actions.done.append { done(.failure(.rejected(FailureCode.error, reason))) }
         }
-    }
-}
-
-extension [Configuration.Server] {
-    var names: String {
-        self.map { $0.address.isEmpty ? "node \($0.id)" : "node \($0.id) at \($0.address)" }.joined(separator: " and ")
     }
 }

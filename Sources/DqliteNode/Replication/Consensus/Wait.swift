@@ -1,9 +1,7 @@
-package import DqliteRaft
-
 /// The reason why a node helps to elect no leader until an operator acts (rule 47).
 package enum Wait: Hashable, Sendable {
     /// These voters may have newer data. A node is exposed if it knows that its own directory has lost data.
-    case forVoters([Configuration.Server], isExposed: Bool)
+    case forVoters([AwaitedVoter], isExposed: Bool)
     /// The directory has got a new ID, and no leader returns its vote.
     case forVote
 

@@ -301,8 +301,6 @@ extension RoundMark {
     private static let allowsRepair: UInt64 = 8
     private static let cannotApply: UInt64 = 16
     private static let logIsFull: UInt64 = 32
-    /// Every report of a capacity has this flag. Without it, a leader of 0.9.0 would misread the size of the files.
-    private static let reservesGrowth: UInt64 = 64
     private static let urges: UInt64 = 128
     private static let isReceiving: UInt64 = 256
     private static let hasPulse: UInt64 = 512
@@ -333,7 +331,6 @@ extension RoundMark {
             func bits(_ size: Int?) -> UInt64 { size.map { min(UInt64(clamping: $0 >> 10) + 1, Self.sizeMask) } ?? 0 }
             if newValue.cannotApply { self.flags |= Self.cannotApply }
             if newValue.logIsFull { self.flags |= Self.logIsFull }
-            if newValue != Capacity() { self.flags |= Self.reservesGrowth }
             if newValue.isReceiving { self.flags |= Self.isReceiving }
             self.flags |= bits(newValue.log) << Self.shifts.log | bits(newValue.files) << Self.shifts.files
         }

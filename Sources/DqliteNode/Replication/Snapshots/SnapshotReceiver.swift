@@ -112,7 +112,7 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
             }
         case (.receiving, .file(let file)):
             let checkLoss = file.oldestUsableCopy > 0 ? self.checkLoss : nil
-            self.write(acceptingLoss: checkLoss != nil) { snapshot throws(SnapshotError) in
+            self.write { snapshot throws(SnapshotError) in
                 try snapshot.beginFile(file.name, size: file.size)
                 try checkLoss?(file.name, LogIndex(file.oldestUsableCopy))
             }
@@ -197,8 +197,7 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
     }
 
     /// Changes the received files on a disk thread, and reports the progress to the sender.
-    private func write(acceptingLoss: Bool = false, _ body: @escaping @Sendable (Storage) throws(SnapshotError) -> Void)
-    {
+    private func write(_ body: @escaping @Sendable (Storage) throws(SnapshotError) -> Void) {
         guard let snapshot = self.snapshot, let eventLoop = self.eventLoop else { return }
         self.state = .busy
         self.stopTimeout()
@@ -211,9 +210,7 @@ final class SnapshotReceiver<Storage: SnapshotStorage>: ChannelInboundHandler {
             guard case .busy = self.state else { return self.discard() }
             switch result {
             case .success(let size):
-                var progress = SnapshotProgress(size: UInt64(size))
-                progress.acceptsLoss = acceptingLoss
-                self.respond(.progress(progress))
+                self.respond(.progress(SnapshotProgress(size: UInt64(size))))
             case .failure(let error):
                 self.state = .receiving
                 self.fail(Self.error(error))

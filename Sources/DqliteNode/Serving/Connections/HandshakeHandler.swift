@@ -136,7 +136,9 @@ final class HandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
             return self.close(context) { $0.writeString("This node does not use TLS.\n") }
         }
         self.report("the other side does not use TLS, which this node requires", context)
-        let failure = EngineError.rejected(FailureCode.notAuthorized, TLSFailure.required.description).response
+        let failure = EngineError(
+            code: FailureCode.notAuthorized, reason: .notEncrypted, message: TLSFailure.required.description
+        ).response
         self.close(context) { reply in
             switch word {
             case Preface.protobuf: reply.writeEnvelope(Response(requestID: 0, body: failure))

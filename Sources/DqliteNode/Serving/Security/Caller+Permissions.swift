@@ -87,7 +87,7 @@ extension Caller {
     private func denial(_ needed: Right, for database: String?) -> EngineError {
         let reason = self.reason(needed, for: database)
         self.node.denials.log(.denied, now: self.eventLoop.now, metadata: ["error": "\(reason)"])
-        return .rejected(FailureCode.notAuthorized, reason)
+        return EngineError(code: FailureCode.notAuthorized, reason: .notPermitted, message: reason)
     }
 }
 

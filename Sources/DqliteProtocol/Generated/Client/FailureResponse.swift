@@ -31,6 +31,8 @@ public struct FailureResponse: Hashable, Sendable {
     /// Whether the node has refused a write because more arrive than it can run. Repeating it soon adds to the
     /// overload.
     public var isOverload: Bool
+    /// The reason, so that no client needs to read the message.
+    public var reason: FailureReason
 
     @inlinable
     public init(
@@ -44,7 +46,8 @@ public struct FailureResponse: Hashable, Sendable {
         isSafeToLog: Bool = false,
         end: StatementEnd? = nil,
         awaitsDefinition: Bool = false,
-        isOverload: Bool = false
+        isOverload: Bool = false,
+        reason: FailureReason = .unspecified
     ) {
         self.code = code
         self.message = message
@@ -57,6 +60,7 @@ public struct FailureResponse: Hashable, Sendable {
         self.end = end
         self.awaitsDefinition = awaitsDefinition
         self.isOverload = isOverload
+        self.reason = reason
     }
 }
 
@@ -101,6 +105,9 @@ extension FailureResponse: DqliteMessage {
         if self.isOverload {
             throw WireEncodingError(.protobufOnly, field: "FailureResponse.isOverload")
         }
+        if self.reason.rawValue != 0 {
+            throw WireEncodingError(.protobufOnly, field: "FailureResponse.reason")
+        }
         size &+= try dqliteTextSize(self.message, field: "FailureResponse.message")
         return size
     }
@@ -124,6 +131,7 @@ extension FailureResponse: DqliteMessage {
         self.end = nil
         self.awaitsDefinition = false
         self.isOverload = false
+        self.reason = .unspecified
     }
 
     @inlinable
@@ -138,6 +146,7 @@ extension FailureResponse: DqliteMessage {
         message.end = nil
         message.awaitsDefinition = false
         message.isOverload = false
+        message.reason = .unspecified
         return message
     }
 }
@@ -159,6 +168,7 @@ extension FailureResponse: ProtobufMessage {
         if let value = self.end { size &+= 1 &+ lengthDelimitedSize(value.protobufEncodedSize) }
         if self.awaitsDefinition { size &+= 2 }
         if self.isOverload { size &+= 2 }
+        if self.reason.rawValue != 0 { size &+= 1 &+ varintSize(UInt64(self.reason.rawValue)) }
         return size
     }
 
@@ -175,6 +185,7 @@ extension FailureResponse: ProtobufMessage {
         if let value = self.end { writer.message(value, key: ProtobufKey.end) }
         if self.awaitsDefinition { writer.varint(1, key: ProtobufKey.awaitsDefinition) }
         if self.isOverload { writer.varint(1, key: ProtobufKey.isOverload) }
+        if self.reason.rawValue != 0 { writer.varint(UInt64(self.reason.rawValue), key: ProtobufKey.reason) }
     }
 
     @inlinable
@@ -194,6 +205,8 @@ extension FailureResponse: ProtobufMessage {
             case ProtobufKey.end: self.end = try reader.nestedMessage(after: self.end) as StatementEnd
             case ProtobufKey.awaitsDefinition: self.awaitsDefinition = try reader.varint() != 0
             case ProtobufKey.isOverload: self.isOverload = try reader.varint() != 0
+            case ProtobufKey.reason:
+                self.reason = FailureReason(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
             default: try reader.skip(key)
             }
         }
@@ -214,5 +227,6 @@ extension FailureResponse {
         @inlinable public static var end: UInt32 { 74 }
         @inlinable public static var awaitsDefinition: UInt32 { 80 }
         @inlinable public static var isOverload: UInt32 { 88 }
+        @inlinable public static var reason: UInt32 { 96 }
     }
 }

@@ -76,6 +76,8 @@ public struct NodeReport: Hashable, Sendable {
     /// The settings that decide who may connect and do what, in a fixed order. A digest stands for the content of a
     /// file.
     public var accessSettings: [LeaderSetting]
+    /// The kind of `problem`.
+    public var problemKind: ProblemKind
 
     @inlinable
     public init(
@@ -113,7 +115,8 @@ public struct NodeReport: Hashable, Sendable {
         missingMembers: UInt64 = 0,
         foreignNodes: [String] = [],
         renewed: Bool = false,
-        accessSettings: [LeaderSetting] = []
+        accessSettings: [LeaderSetting] = [],
+        problemKind: ProblemKind = .unspecified
     ) {
         self.serverID = serverID
         self.address = address
@@ -150,6 +153,7 @@ public struct NodeReport: Hashable, Sendable {
         self.foreignNodes = foreignNodes
         self.renewed = renewed
         self.accessSettings = accessSettings
+        self.problemKind = problemKind
     }
 }
 
@@ -198,6 +202,7 @@ extension NodeReport: ProtobufMessage {
         for element in self.foreignNodes { size &+= 2 &+ lengthDelimitedSize(element.utf8.count) }
         if self.renewed { size &+= 3 }
         for element in self.accessSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.problemKind.rawValue != 0 { size &+= 2 &+ varintSize(UInt64(self.problemKind.rawValue)) }
         return size
     }
 
@@ -240,6 +245,9 @@ extension NodeReport: ProtobufMessage {
         for element in self.foreignNodes { writer.string(element, key: ProtobufKey.foreignNodes) }
         if self.renewed { writer.varint(1, key: ProtobufKey.renewed) }
         for element in self.accessSettings { writer.message(element, key: ProtobufKey.accessSettings) }
+        if self.problemKind.rawValue != 0 {
+            writer.varint(UInt64(self.problemKind.rawValue), key: ProtobufKey.problemKind)
+        }
     }
 
     @inlinable
@@ -297,6 +305,8 @@ extension NodeReport: ProtobufMessage {
             case ProtobufKey.accessSettings:
                 reader.reserveCapacity(of: &self.accessSettings, key: key)
                 self.accessSettings.append(try reader.nestedMessage())
+            case ProtobufKey.problemKind:
+                self.problemKind = ProblemKind(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
             default: try reader.skip(key)
             }
         }
@@ -341,5 +351,6 @@ extension NodeReport {
         @inlinable public static var foreignNodes: UInt32 { 338 }
         @inlinable public static var renewed: UInt32 { 344 }
         @inlinable public static var accessSettings: UInt32 { 354 }
+        @inlinable public static var problemKind: UInt32 { 360 }
     }
 }

@@ -177,6 +177,9 @@ public struct Request: Hashable, Sendable {
     /// With `holds_snapshot`: the node need not record which pages the snapshot reads, because no AwaitChangeRequest
     /// will follow. If one does, it ends at once.
     public var awaitsNoChange: Bool
+    /// For an AwaitChangeRequest: the client repeats its queries on a timer of its own, so only a commit ends the wait,
+    /// even if a query has read the current time.
+    public var hasOwnTimer: Bool
     /// The request itself. The fields 20 to 275 are requests that the dqlite encoding also contains. The field number
     /// is the number of the request in that encoding plus 20.
     public var body: Body?
@@ -203,6 +206,7 @@ public struct Request: Hashable, Sendable {
         wantsDigest: Bool = false,
         wantsSessionState: Bool = false,
         awaitsNoChange: Bool = false,
+        hasOwnTimer: Bool = false,
         body: Body? = nil
     ) {
         self.requestID = requestID
@@ -225,6 +229,7 @@ public struct Request: Hashable, Sendable {
         self.wantsDigest = wantsDigest
         self.wantsSessionState = wantsSessionState
         self.awaitsNoChange = awaitsNoChange
+        self.hasOwnTimer = hasOwnTimer
         self.body = body
     }
 }
@@ -259,6 +264,7 @@ extension Request: ProtobufMessage {
         if self.wantsDigest { size &+= 3 }
         if self.wantsSessionState { size &+= 3 }
         if self.awaitsNoChange { size &+= 3 }
+        if self.hasOwnTimer { size &+= 3 }
         size &+= self.body?.protobufFieldSize ?? 0
         return size
     }
@@ -293,6 +299,7 @@ extension Request: ProtobufMessage {
         if self.wantsDigest { writer.varint(1, key: ProtobufKey.wantsDigest) }
         if self.wantsSessionState { writer.varint(1, key: ProtobufKey.wantsSessionState) }
         if self.awaitsNoChange { writer.varint(1, key: ProtobufKey.awaitsNoChange) }
+        if self.hasOwnTimer { writer.varint(1, key: ProtobufKey.hasOwnTimer) }
         self.body?.encodeProtobufField(into: &writer)
     }
 
@@ -322,6 +329,7 @@ extension Request: ProtobufMessage {
             case ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             case ProtobufKey.awaitsNoChange: self.awaitsNoChange = try reader.varint() != 0
+            case ProtobufKey.hasOwnTimer: self.hasOwnTimer = try reader.varint() != 0
             default:
                 if let member = try Body(protobuf: &reader, key: key, after: self.body) {
                     self.body = member
@@ -356,6 +364,7 @@ extension Request {
         @inlinable public static var wantsDigest: UInt32 { 8056 }
         @inlinable public static var wantsSessionState: UInt32 { 8064 }
         @inlinable public static var awaitsNoChange: UInt32 { 8072 }
+        @inlinable public static var hasOwnTimer: UInt32 { 8080 }
         @inlinable public static var cancel: UInt32 { 82 }
         @inlinable public static var grant: UInt32 { 90 }
         @inlinable public static var closeSession: UInt32 { 98 }

@@ -58,6 +58,9 @@ public struct RequestHeader: Hashable, Sendable {
     /// With `holds_snapshot`: the node need not record which pages the snapshot reads, because no AwaitChangeRequest
     /// will follow. If one does, it ends at once.
     public var awaitsNoChange: Bool = false
+    /// For an AwaitChangeRequest: the client repeats its queries on a timer of its own, so only a commit ends the wait,
+    /// even if a query has read the current time.
+    public var hasOwnTimer: Bool = false
     /// The kind of the body, or `nil` if there is no body or if its kind is unknown.
     public var kind: RequestKind?
     /// The position of the body in the bytes of the envelope.
@@ -96,6 +99,7 @@ public struct RequestHeader: Hashable, Sendable {
             case Request.ProtobufKey.wantsDigest: self.wantsDigest = try reader.varint() != 0
             case Request.ProtobufKey.wantsSessionState: self.wantsSessionState = try reader.varint() != 0
             case Request.ProtobufKey.awaitsNoChange: self.awaitsNoChange = try reader.varint() != 0
+            case Request.ProtobufKey.hasOwnTimer: self.hasOwnTimer = try reader.varint() != 0
             default:
                 if let kind = RequestKind(protobufKey: key) {
                     let size = try reader.bytes().count
@@ -133,6 +137,7 @@ public struct RequestHeader: Hashable, Sendable {
         self.wantsDigest = envelope.wantsDigest
         self.wantsSessionState = envelope.wantsSessionState
         self.awaitsNoChange = envelope.awaitsNoChange
+        self.hasOwnTimer = envelope.hasOwnTimer
         self.kind = kind
     }
 }

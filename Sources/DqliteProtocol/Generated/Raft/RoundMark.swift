@@ -23,16 +23,15 @@ public import DqliteWire
     /// bits, and bit 3 means that the damaged receiver may now replace its data. For AppendEntriesResult, bit 4 means
     /// that the sender cannot apply its next entry, or has many left to apply, and bit 5 that its log cannot allocate
     /// more space. Bits 16 to 39 are the space that its log has allocated, and bits 40 to 63 the space by which its
-    /// databases can grow. Each is one more than the size in KiB, or zero if it is not known. Bit 6 means that the
-    /// sender reserves the growth of an entry before it acknowledges the entry. The second size then excludes that
-    /// growth, and includes what its log can free. For AppendEntries, bit 7 asks a full receiver to store its waiting
-    /// entries without that space. For AppendEntriesResult, bit 8 means that the sender has stored all its entries, and
-    /// is receiving a message with further ones. Bit 9 means that `pulse` and `pulses` are set, bit 10 that the sender
-    /// is a voter in its own configuration, and bit 11 that it is stopping, and asks the leader for two pulses. For
-    /// AppendEntries, bit 12 means that the stopping receiver need not wait any longer. For a pre-vote, bit 13 means
-    /// that the sender's log is damaged, and that the message names the last entry that the sender may still have. Bit
-    /// 14 means that the sender checks the permissions of clients and could lead, or, for AppendEntries, that any such
-    /// voter keeps up.
+    /// databases can grow. Each is one more than the size in KiB, or zero if it is not known. The second size excludes
+    /// the growth that the sender has reserved for its entries, and includes what its log can free. Bit 6 is reserved.
+    /// For AppendEntries, bit 7 asks a full receiver to store its waiting entries without that space. For
+    /// AppendEntriesResult, bit 8 means that the sender has stored all its entries, and is receiving a message with
+    /// further ones. Bit 9 means that `pulse` and `pulses` are set, bit 10 that the sender is a voter in its own
+    /// configuration, and bit 11 that it is stopping, and asks the leader for two pulses. For AppendEntries, bit 12
+    /// means that the stopping receiver need not wait any longer. For a pre-vote, bit 13 means that the sender's log is
+    /// damaged, and that the message names the last entry that the sender may still have. Bit 14 means that the sender
+    /// checks the permissions of clients and could lead, or, for AppendEntries, that any such voter keeps up.
     public var flags: UInt64
     /// The latest known states of the members' data directories. If the receiver's own directory is in an earlier
     /// state, it has lost data, and does not vote until it has caught up. Each state has four little-endian words: the

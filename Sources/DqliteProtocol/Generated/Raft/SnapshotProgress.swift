@@ -6,14 +6,10 @@ public import DqliteWire
 @usableFromInline package struct SnapshotProgress: Hashable, Sendable {
     /// Number of bytes that the receiver has received so far, in all files.
     public var size: UInt64
-    /// In the response to a SnapshotFile with `oldest_usable_copy`: the receiver has checked that it can give up its
-    /// own copy of that database. Only a sender of 0.9.0 checks this field.
-    public var acceptsLoss: Bool
 
     @inlinable
-    public init(size: UInt64 = 0, acceptsLoss: Bool = false) {
+    public init(size: UInt64 = 0) {
         self.size = size
-        self.acceptsLoss = acceptsLoss
     }
 }
 
@@ -28,7 +24,7 @@ extension SnapshotProgress: DqliteMessage {
 
     @inlinable
     public func dqliteEncodedSize(revision: UInt8) throws(WireEncodingError) -> Int {
-        32
+        24
     }
 
     @inlinable
@@ -36,7 +32,6 @@ extension SnapshotProgress: DqliteMessage {
         writer.word(70)
         let header = writer.openLength()
         writer.word(self.size)
-        writer.word(self.acceptsLoss ? 1 : 0)
         writer.closeLength(header)
     }
 
@@ -46,7 +41,6 @@ extension SnapshotProgress: DqliteMessage {
         guard try reader.word() & 0xffff == 70 else { throw reader.error(.invalidValue) }
         var header = try reader.part(try reader.length())
         self.size = try header.word()
-        self.acceptsLoss = header.isAtEnd ? false : try header.word() != 0
     }
 }
 
@@ -57,14 +51,12 @@ extension SnapshotProgress: ProtobufMessage {
     public var protobufEncodedSize: Int {
         var size = 0
         if self.size != 0 { size &+= 1 &+ varintSize(self.size) }
-        if self.acceptsLoss { size &+= 2 }
         return size
     }
 
     @inlinable
     public func encodeProtobuf(into writer: inout ProtobufWriter) {
         if self.size != 0 { writer.varint(self.size, key: ProtobufKey.size) }
-        if self.acceptsLoss { writer.varint(1, key: ProtobufKey.acceptsLoss) }
     }
 
     @inlinable
@@ -73,7 +65,6 @@ extension SnapshotProgress: ProtobufMessage {
         while let key = try reader.nextKey() {
             switch key {
             case ProtobufKey.size: self.size = try reader.varint()
-            case ProtobufKey.acceptsLoss: self.acceptsLoss = try reader.varint() != 0
             default: try reader.skip(key)
             }
         }
@@ -84,6 +75,5 @@ extension SnapshotProgress {
     /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
     public enum ProtobufKey {
         @inlinable public static var size: UInt32 { 8 }
-        @inlinable public static var acceptsLoss: UInt32 { 16 }
     }
 }

@@ -9,9 +9,9 @@ import Testing
 
 @testable import DqliteNode
 
-/// Tests greetings with nodes of 0.9.0, which offer the secret exactly as it is written, and accept the plain form.
+/// Tests greetings between nodes whose settings give the same secret in different forms.
 @Suite(.exclusive, .timeLimit(.minutes(2)))
-struct SecretUpgradeTests {
+struct SecretFormTests {
     private static let secret = "0123456789abcdef"
 
     private static func clusterSecret(_ variable: String) throws -> ClusterSecret? {
@@ -62,12 +62,9 @@ struct SecretUpgradeTests {
     }
 
     @Test(arguments: ["", "\n", "\r\n", "\n\n"])
-    func nodeOffersPlainFormAndWrittenOne(ending: String) throws {
-        let greeter = try Self.greeter(1, Self.secret + ending)
-        for key in [Self.secret + ending, Self.secret, Self.secret + "\n", Self.secret + "\r\n"] {
-            #expect(try OtherNode(key: key).accepts(greeter))
-            #expect(try OtherNode(key: key).connects(to: greeter) == [Self.secret, Self.secret + ending].contains(key))
-        }
+    func lineBreaksAtTheEndDoNotCount(ending: String) throws {
+        let (greeter, other) = (try Self.greeter(1, Self.secret + ending), OtherNode(key: Self.secret))
+        #expect(try other.accepts(greeter) && other.connects(to: greeter))
     }
 
     @Test func settingsFileMatchesAVariableThatHasKeptItsQuotes() throws {
