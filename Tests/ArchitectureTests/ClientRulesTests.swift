@@ -46,7 +46,7 @@ import Testing
             ],
             replacement: "call Attempts.pause from DqliteClient.retry"),
         Ban(
-            pattern: #"(?i)(message|problem|reason|description)[?!)]*"#
+            pattern: #"(?i)(message|(?<!kindOf)problem|reason|description)[?!)]*"#
                 + #"(\.(hasPrefix|hasSuffix|contains|starts|firstRange|range)\b| [=!]= (?!nil\b)[\w"])"#
                 + #"|\.(hasPrefix|hasSuffix|contains)\("[a-z]+ [a-z]"#,
             example: #"error.message?.hasPrefix("no")"#, allowed: ["MissingFields.swift", "NodeMessages.swift"],

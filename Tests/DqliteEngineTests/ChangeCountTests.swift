@@ -110,11 +110,13 @@ import Testing
         try Self.resume(session, changes: 1234)
         try session.exec("INSERT INTO job VALUES (changes() + last_insert_rowid())")
         let values = try session.query("SELECT n FROM log UNION ALL SELECT a FROM job UNION ALL SELECT total_changes()")
-        #expect(values.rows == [1234, 0, 1234 + 77, 9 + 3].map { [.integer($0)] })
+        let expected: [Int64] = [1234, 0, 1234 + 77, 9 + 3]
+        #expect(values.rows == expected.map { [.integer($0)] })
         #expect(try session.query("SELECT count(*) FROM temp.sqlite_schema").rows == [[.integer(3)]])
     }
 
-    /// A full-text table stores its pending rows when the next write begins, which can be the one that restores the count.
+    /// A full-text table stores its pending rows when the next write begins, which can be the one that restores the
+    /// count.
     @Test func totalIncludesTheRowsThatAVirtualTableStoresLater() throws {
         let (engine, plain) = (try TestEngine(), try PlainConnection(path: ":memory:"))
         let session = try engine.session()

@@ -1,8 +1,8 @@
 import DqliteProtocol
 
 // In the dqlite encoding, a failure is only a code and a message, so the first words of the message are a part of that
-// protocol. Nodes of 0.10.0 lack some fields too, and newer instances use them until their cluster is upgraded. No other
-// file takes the kind of an error or of a problem from its words.
+// protocol. Nodes of 0.10.0 lack some fields too, and newer instances use them until their cluster is upgraded. No
+// other file takes the kind of an error or of a problem from its words.
 
 extension FailureResponse {
     /// The response with the fields that it could not have.

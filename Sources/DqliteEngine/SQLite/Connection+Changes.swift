@@ -2,10 +2,10 @@ internal import CDqliteSQLite
 
 /// Lets a session continue its `changes()` and `total_changes()` on any connection (rule 19).
 ///
-/// SQLite has no function that sets these counters, so the engine replaces both SQL functions with its own, which answer
-/// from ``counts``. That is enough, except in a write that calls `changes()`. SQLite changes its counter after each step
-/// of a trigger, and restores it at the trigger's end, but tells no function about that. Before such a write, the engine
-/// therefore makes SQLite count the right number of rows, by inserting them into the ``EmptyTable``.
+/// SQLite has no function that sets these counters, so the engine replaces both SQL functions with its own, which
+/// answer from ``counts``. That is enough, except in a write that calls `changes()`. SQLite changes its counter after
+/// each step of a trigger, and restores it at the trigger's end, but tells no function about that. Before such a write,
+/// the engine therefore makes SQLite count the right number of rows, by inserting them into the ``EmptyTable``.
 extension Connection {
     /// The results of `changes()` and `total_changes()`.
     struct ChangeCounts: Equatable {
@@ -48,7 +48,8 @@ extension Connection {
 
     /// Call this directly before the first step of a statement that writes.
     ///
-    /// - Parameter mayWriteMain: Whether the session holds the write lock. Otherwise, the statement changes TEMP objects.
+    /// - Parameter mayWriteMain: Whether the session holds the write lock. Otherwise, the statement changes TEMP
+    ///   objects.
     func prepareCounts(for statement: Statement, mayWriteMain: Bool) throws(ResultCode) {
         guard self.correction.latest != nil else { return }
         let (counts, changedTables) = (self.counts, self.authorizer.changedTables)
@@ -58,7 +59,8 @@ extension Connection {
         self.counts = counts
         guard self.correction.latest != nil else { return }
         if statement.traits.contains(.dropsTable), mayWriteMain {
-            // SQLite counts the rows of a parent that it drops. Its counter must not be 0, or an empty one would not show.
+            // SQLite counts the rows of a parent that it drops. Its counter must not be 0, or an empty one would not
+            // show.
             defer { self.counts.latest = counts.latest }
             return try self.count(1, inMain: true)
         }
@@ -92,7 +94,8 @@ extension Connection {
             sqlite3_set_last_insert_rowid(self.handle, rowID)
         }
         let insert = """
-            WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i FROM n) INSERT INTO \(table) SELECT i FROM n LIMIT \(rows)
+            WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i FROM n)
+            INSERT INTO \(table) SELECT i FROM n LIMIT \(rows)
             """
         try self.forEachRow(of: insert) { _ in }
         self.correction.offsetOfTotal -= rows

@@ -1,9 +1,9 @@
 /// A part of a statement, with what its SQL reveals about its value.
 ///
-/// A `Decimal` is bound as text, and SQLite sorts all text after all numbers, so `sum(price) > ?` would always be false.
-/// The parser therefore builds one of these for each side of a comparison. Here, the left one has the ``kind`` of a
-/// number, and the right one has one of the ``parameters``. ``ComparisonRules`` then replaces that parameter's piece
-/// with one that binds a number.
+/// A `Decimal` is bound as text, and SQLite sorts all text after all numbers, so `sum(price) > ?` would always be
+/// false. The parser therefore builds one of these for each side of a comparison. Here, the left one has the ``kind``
+/// of a number, and the right one has one of the ``parameters``. ``ComparisonRules`` then replaces that parameter's
+/// piece with one that binds a number.
 struct SQLExpression: ExpressibleByStringInterpolation {
     /// A part of the SQL. A rule replaces single pieces, and never reads their text again.
     enum Piece {
@@ -41,8 +41,8 @@ struct SQLExpression: ExpressibleByStringInterpolation {
     /// Whether the expression is the name of a column whose values the statement has not computed.
     var isBareColumn = false
     var parameters: [Parameter] = []
-    /// The same for the elements of an array that `json_each(?)` reads. JSON has a date or a decimal in another form than
-    /// a column does, so `stored` is the SQL for the column's form. `array` is the index of the caller's value.
+    /// The same for the elements of an array that `json_each(?)` reads. JSON has a date or a decimal in another form
+    /// than a column does, so `stored` is the SQL for the column's form. `array` is the index of the caller's value.
     var elements: [(piece: Int, array: Int, stored: Piece)] = []
     /// The items, if the expression is a row value such as `(a, b)`.
     var items: [SQLExpression] = []

@@ -155,7 +155,7 @@ typedef enum _Dqlite__FailureReason {
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__FAILURE_REASON)
 } Dqlite__FailureReason;
 /*
- * What a node with a problem needs.
+ * The remedy that a node with a problem needs.
  */
 typedef enum _Dqlite__ProblemKind {
   /*

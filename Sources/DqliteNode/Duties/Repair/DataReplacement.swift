@@ -33,8 +33,8 @@ final class DataReplacement: Sendable {
 
     /// Returns the ID of this node.
     ///
-    /// A node that has lost its files must return as the member that it was. With another ID, it would join as a further
-    /// member, and its old one would count as a dead voter. So the most reliable source that has an ID wins:
+    /// A node that has lost its files must return as the member that it was. With another ID, it would join as a
+    /// further member, and its old one would count as a dead voter. So the most reliable source that has an ID wins:
     ///
     /// 1. The operator's word: `--id`, and then an ID in the list of members. It beats the directory, so that the start
     ///    notices if the directory is another node's.

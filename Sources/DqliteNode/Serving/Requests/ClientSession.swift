@@ -10,12 +10,12 @@ import Synchronization
 package final class ClientSession: Sendable {
     /// The check that the node's data is recent enough for a request.
     ///
-    /// Its answer arrives on any thread, and races with ``interrupt()`` and ``close(completion:)``. Whoever takes
-    /// ``sink`` first owns the request, so that it runs or fails exactly once.
+    /// Its answer arrives on any thread, and races with ``interrupt()`` and ``close(completion:)``. The first to take
+    /// ``sink`` owns the request, so that it runs or fails exactly once.
     private struct Check {
-        /// Rises with each request. An interrupted request ends without its answer, so the client can have sent the next
-        /// one when that answer arrives. The old answer then must not take the new sink, because it proves nothing about
-        /// a request that began later.
+        /// Rises with each request. An interrupted request ends without its answer, so the client can have sent the
+        /// next one when that answer arrives. The old answer then must not take the new sink, because it proves nothing
+        /// about a request that began later.
         var number: UInt64 = 0
         /// The sink of the request, until the engine has the request or it has ended.
         var sink: (any ResponseSink)?
