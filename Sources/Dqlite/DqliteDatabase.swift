@@ -214,7 +214,7 @@ public final class DqliteDatabase: Service {
     public var isReady: Bool {
         get async {
             guard self.readiness.isReady else { return false }
-            let options = DqliteCallOptions(timeout: .seconds(1))
+            let options = DqliteCallOptions(timeout: .seconds(1)).unlogged
             return (try? await self.client.onLeader.value("SELECT 1", as: Int.self, options: options)) != nil
         }
     }
@@ -330,7 +330,7 @@ public final class DqliteDatabase: Service {
         try await Backoff.usual.retry {
             do throws(DqliteError) {
                 if self.migrations.migrations.isEmpty {
-                    _ = try await self.client.onLeader.value("SELECT 1", as: Int.self)
+                    _ = try await self.client.onLeader.value("SELECT 1", as: Int.self, options: .defaults.unlogged)
                 } else {
                     try await self.client.migrate(self.migrations, within: nil)
                 }

@@ -1,5 +1,6 @@
 import CoreMetrics
 import DqliteMembership
+import Logging
 import NIOCore
 import Tracing
 
@@ -92,11 +93,15 @@ final class Telemetry: Sendable {
         Counter(label: "dqlite_client_jobs_failed", dimensions: [("cause", cause)], factory: self.factory).increment()
     }
 
-    /// Records only the kind of an error, because messages can contain data.
+    /// Returns a name for an error. Its message can contain data.
+    static func kind(of error: any Error) -> String {
+        guard let error = error as? DqliteError else { return "other" }
+        return error.isOverload ? "overload" : error.server?.resultCodeName ?? error.code.description
+    }
+
     private func record(_ error: any Error, of operation: Operation, in span: (any Span)?) {
         let known = error as? DqliteError
-        let kind =
-            known.map { $0.isOverload ? "overload" : $0.server?.resultCodeName ?? $0.code.description } ?? "other"
+        let kind: String = Self.kind(of: error)
         let dimensions = [("operation", operation.rawValue), ("error", kind)]
         Counter(label: "dqlite_client_calls_failed", dimensions: dimensions, factory: self.factory).increment()
         span?.setStatus(SpanStatus(code: .error))
@@ -109,9 +114,25 @@ final class Telemetry: Sendable {
 }
 
 extension Telemetry? {
-    /// Runs a call in a span, unless it is a part of another call. `body` gets the options for its own parts.
+    /// Runs a call in a span and logs its statement, unless it is a part of another call. `body` gets the options for
+    /// its own parts.
     @inline(__always)
     func measure<Value, Failure: Error>(
+        _ operation: Telemetry.Operation?, sql: String?, in database: String, _ logger: Logger,
+        _ options: DqliteCallOptions, _ file: String, _ line: Int,
+        _ body: (DqliteCallOptions) async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        guard operation != nil, let sql, logger.showsStatements(options) else {
+            return try await self.trace(operation, sql: sql, in: database, options, file, line, body)
+        }
+        return try await logger.logging([LoggedStatement(sql: sql, file: file, line: line)], in: database, options) {
+            options async throws(Failure) -> Value in
+            try await self.trace(operation, sql: sql, in: database, options, file, line, body)
+        }
+    }
+
+    @inline(__always)
+    private func trace<Value, Failure: Error>(
         _ operation: Telemetry.Operation?, sql: String?, in database: String, _ options: DqliteCallOptions,
         _ file: String, _ line: Int, _ body: (DqliteCallOptions) async throws(Failure) -> Value
     ) async throws(Failure) -> Value {

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import Logging
 
 extension DqliteClient {
     /// The end of an attempt to send a batch.
@@ -10,10 +11,13 @@ extension DqliteClient {
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
-        try await self.call(.execute, sql: batch.summary.sql, writes: true, options, file, line) {
-            options async throws(DqliteError) in
-            try await self.protect(options) { () async throws(DqliteError) in
-                try await self.deliver(batch, options, file, line)
+        try await self.logger.logging(batch.loggedStatements, in: self.configuration.database, options) {
+            options async throws(DqliteError) -> DqliteBatchResults in
+            try await self.call(.execute, sql: batch.summary.sql, writes: true, options, file, line) {
+                options async throws(DqliteError) in
+                try await self.protect(options) { () async throws(DqliteError) in
+                    try await self.deliver(batch, options, file, line)
+                }
             }
         }
     }

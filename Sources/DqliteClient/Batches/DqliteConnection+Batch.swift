@@ -1,5 +1,6 @@
 import DqliteProtocol
 import DqliteWire
+import Logging
 import NIOCore
 
 extension DqliteConnection {
@@ -9,14 +10,19 @@ extension DqliteConnection {
     public func execute(
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
-        guard self.runsBatches, !batch.needsSplit else {
-            let receiver: any DqliteQueryable = try await self.receiver(options, file, line)
-            if batch.needsSplit { try (receiver as? DqliteConnection)?.requireNoManualTransaction(file, line) }
-            return try await receiver.imitate(batch, options, file, line)
-        }
-        return try await self.join(nil, options, file, line) { transaction async throws(DqliteError) in
-            if let transaction { return try await transaction.execute(batch, options: options, file: file, line: line) }
-            return try await self.execute(batch, options: options, in: nil, file: file, line: line)
+        try await self.logger.logging(batch.loggedStatements, in: self.database, options) {
+            options async throws(DqliteError) -> DqliteBatchResults in
+            guard self.runsBatches, !batch.needsSplit else {
+                let receiver: any DqliteQueryable = try await self.receiver(options, file, line)
+                if batch.needsSplit { try (receiver as? DqliteConnection)?.requireNoManualTransaction(file, line) }
+                return try await receiver.imitate(batch, options, file, line)
+            }
+            return try await self.join(nil, options, file, line) { transaction async throws(DqliteError) in
+                if let transaction {
+                    return try await transaction.execute(batch, options: options, file: file, line: line)
+                }
+                return try await self.execute(batch, options: options, in: nil, file: file, line: line)
+            }
         }
     }
 
@@ -56,10 +62,13 @@ extension DqliteTransaction {
         _ batch: DqliteBatch, options: DqliteCallOptions, file: String, line: Int
     ) async throws(DqliteError) -> DqliteBatchResults {
         if self.snapshot != nil { throw DqliteSnapshot.canOnlyRead.at(file: file, line: line) }
-        guard self.connection.runsBatches, !batch.needsSplit, self.state.snapshot == nil else {
-            return try await self.imitate(batch, options, file, line)
+        return try await self.connection.logger.logging(batch.loggedStatements, in: self.connection.database, options) {
+            options async throws(DqliteError) -> DqliteBatchResults in
+            guard self.connection.runsBatches, !batch.needsSplit, self.state.snapshot == nil else {
+                return try await self.imitate(batch, options, file, line)
+            }
+            return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)
         }
-        return try await self.connection.execute(batch, options: options, in: self, file: file, line: line)
     }
 }
 

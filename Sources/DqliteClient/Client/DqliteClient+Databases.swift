@@ -49,7 +49,8 @@ extension DqliteClient {
         let name: String = client.configuration.database
         try Self.checkIsPlain(name, file, line)
         // Migrations may take minutes, so find out first whether there is a leader.
-        _ = try await client.linearizable.value("SELECT 1", as: Int.self, file: file, line: line)
+        _ = try await client.linearizable.value(
+            "SELECT 1", as: Int.self, options: .defaults.unlogged, file: file, line: line)
         do throws(DqliteError) {
             if try await client.lacks(migrations) { try await self.sharedMigrations.apply(migrations, with: client) }
         } catch {

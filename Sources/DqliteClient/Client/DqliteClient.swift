@@ -228,7 +228,7 @@ public final class DqliteClient: DqliteQueryable {
         var options: DqliteCallOptions = options
         if let run = WorkerRun.current(for: self), writes() { options = run.patient(options) }
         return try await self.dialer.telemetry.measure(
-            operation, sql: sql, in: self.configuration.database, options, file, line, body)
+            operation, sql: sql, in: self.configuration.database, self.logger, options, file, line, body)
     }
 
     /// Runs a statement or a batch. If it is a write of background work, it can outlast the cancellation of its task.

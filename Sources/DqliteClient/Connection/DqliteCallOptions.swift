@@ -95,6 +95,13 @@ public struct DqliteCallOptions: Hashable, Sendable {
         return options
     }
 
+    /// These options for the parts of a call that is logged, and for the client's own probes.
+    package var unlogged: DqliteCallOptions {
+        var options = self
+        options.context.isLogged = true
+        return options
+    }
+
     public init(timeout: Duration? = nil, readConsistency: ReadConsistency? = nil) {
         self.timeout = timeout
         self.readConsistency = readConsistency
@@ -146,6 +153,8 @@ struct CallContext: Hashable, Sendable {
     var isWork = false
     /// Whether the call already has a span and counts in the metrics.
     var isMeasured = false
+    /// Whether the call needs no line of its own in the log. Unlike a span, a line never covers a whole transaction.
+    var isLogged = false
 }
 
 /// The rights of a transaction's closure, and where it runs.

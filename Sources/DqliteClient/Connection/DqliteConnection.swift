@@ -292,7 +292,9 @@ public final class DqliteConnection: DqliteQueryable {
         guard let state = transaction?.state, let snapshot = state.snapshot, snapshot.isDirect else {
             return try await self.request(query, options, in: transaction, lease, deadline, file, line)
         }
-        return try await self.link.telemetry.measure(.query, sql: query.sql, in: self.database, options, file, line) {
+        return try await self.link.telemetry.measure(
+            .query, sql: query.sql, in: self.database, self.logger, options, file, line
+        ) {
             options async throws(DqliteError) -> DqliteRowSequence in
             if snapshot.awaitsWrites {
                 await snapshot.awaitWrites(on: self, atMost: options.timeout ?? transaction?.statementTimeout)
@@ -343,7 +345,9 @@ public final class DqliteConnection: DqliteQueryable {
         as role: DqliteTransaction.Role = [], _ options: DqliteCallOptions, _ file: String, _ line: Int,
         _ send: (Requester) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> Value {
-        try await self.link.telemetry.measure(operation, sql: query.sql, in: self.database, options, file, line) {
+        try await self.link.telemetry.measure(
+            operation, sql: query.sql, in: self.database, self.logger, options, file, line
+        ) {
             options async throws(DqliteError) -> Value in
             let isManual: Bool = transaction == nil && operation != nil && self.sessionID != 0
             let call = isManual ? self.changeManualTransaction { $0.begin(query.sql) } : nil

@@ -78,6 +78,7 @@ public final class DqliteSnapshot: DqliteQueryable {
         own.sendsSQLUnchanged = options.sendsSQLUnchanged ?? own.sendsSQLUnchanged
         own.timeout = options.timeout ?? own.timeout
         own.includesDeclaredTypes = options.includesDeclaredTypes
+        own.context.isLogged = options.context.isLogged
         if let transaction { return try await Self.query(query, in: transaction, own, file, line) }
         own.context.holdsSnapshot = true
         own.context.isMeasured = options.context.isMeasured

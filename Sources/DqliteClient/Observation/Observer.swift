@@ -197,7 +197,7 @@ final class Observer<Value> {
             // it.
             if self.observation.hasFixedQueries { return try await self.observation.body(snapshot) }
             _ = try await snapshot.query(
-                "SELECT 1 WHERE 0", options: .defaults.measured, file: self.observation.file,
+                "SELECT 1 WHERE 0", options: .defaults.measured.unlogged, file: self.observation.file,
                 line: self.observation.line)
             let state = TransactionState(on: session.link)
             defer { state.finish() }

@@ -44,7 +44,7 @@ extension Readers {
         // The node could answer a plain read on its event loop, ahead of a report that is queued there.
         options.includesDeclaredTypes = true
         // After an error, the caller assumes that the rows have changed.
-        return (try? await first.value("SELECT 1", as: Int.self, options: options)) != nil
+        return (try? await first.value("SELECT 1", as: Int.self, options: options.unlogged)) != nil
     }
 
     /// Returns the reason for closing a connection, as soon as there is one.
@@ -66,7 +66,7 @@ extension Readers {
                 return DqliteError(.connectionClosed, reason: "the client no longer needs the connection")
             }
             do throws(DqliteError) {
-                _ = try await first.value("SELECT 1", as: Int.self, options: options)
+                _ = try await first.value("SELECT 1", as: Int.self, options: options.unlogged)
             } catch {
                 if Task.isCancelled { return LeaderBoard.shutDown }
                 if error.isBusy { continue }

@@ -34,7 +34,7 @@ extension DqliteClient {
         // This client may require the database that it has just deleted.
         let client: DqliteClient = self.sharingConnections(with: self.configuration.database)
         // The change has succeeded, so an error of this query must not fail its call.
-        _ = try? await client.onLeader.value("SELECT 1", as: Int.self)
+        _ = try? await client.onLeader.value("SELECT 1", as: Int.self, options: .defaults.unlogged)
     }
 
     /// Returns the consistency with which the member for reads may run a read, or `nil` if it goes to the leader.

@@ -24,6 +24,8 @@ struct QueryRestart: Sendable {
         next.attempts = attempts
         next.options.context.deadline = attempts.deadline
         next.options.timeout = self.deadline?.timeout(from: self.client.now)
+        // The log has shown the last attempt as failed.
+        next.options.context.isLogged = false
         let rows = try await self.client.query(self.query, options: next.options, file: self.file, line: self.line)
         rows.allowRestart { next }
         return rows

@@ -11,7 +11,15 @@ final class RowSource: Sendable {
 
     init(_ iterator: sending RowIterator) { self.iterator = Mutex(iterator) }
 
-    func onEnd(_ body: @escaping @Sendable ((any Error)?) -> Void) { self.iterator.withLock { $0?.onEnd = body } }
+    func onEnd(_ body: @escaping @Sendable ((any Error)?) -> Void) {
+        self.iterator.withLock { iterator in
+            let earlier = iterator?.onEnd
+            iterator?.onEnd = { error in
+                earlier?(error)
+                body(error)
+            }
+        }
+    }
 
     /// Calls `restart` only if the result can still fail.
     func allowRestart(_ restart: () -> QueryRestart?) {

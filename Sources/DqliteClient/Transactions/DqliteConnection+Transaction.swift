@@ -33,7 +33,9 @@ extension DqliteConnection {
         _ mode: DqliteTransaction.Mode, repeatable: Bool, options: DqliteCallOptions, file: String, line: Int,
         _ body: (DqliteTransaction) async throws -> Value
     ) async throws -> Value {
-        try await self.link.telemetry.measure(.transaction, sql: nil, in: self.database, options, file, line) {
+        try await self.link.telemetry.measure(
+            .transaction, sql: nil, in: self.database, self.logger, options, file, line
+        ) {
             options async throws -> Value in
             // A transaction of the program only has to reserve the connection. Its closure's calls pass the gate too.
             let isExclusive: Bool = options.context.excludesOtherTasks

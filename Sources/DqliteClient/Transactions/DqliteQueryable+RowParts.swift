@@ -85,7 +85,7 @@ extension DqliteQueryable {
                     }
                 }
                 // COMMIT checks the keys, and ends this setting.
-                try await transaction.execute("PRAGMA defer_foreign_keys = ON", options: options.measured)
+                try await transaction.execute("PRAGMA defer_foreign_keys = ON", options: options.measured.unlogged)
                 return try await run(in: transaction)
             }
         }

@@ -1,4 +1,5 @@
 import DqliteProtocol
+import Logging
 
 extension DqliteTransaction {
     /// Runs statements in order, with up to 128 in each round trip. If one fails, the later ones may still run.
@@ -12,7 +13,11 @@ extension DqliteTransaction {
         let size: Int = self.connection.link.encoding == .protobuf ? 128 : 1
         do throws(DqliteError) {
             for start in stride(from: 0, to: queries.count, by: size) {
-                try await self.send(queries[start...].prefix(size), &results, options, file, line)
+                let round: ArraySlice<DqliteQuery> = queries[start...].prefix(size)
+                try await self.connection.logger.logging(
+                    round.map { LoggedStatement(sql: $0.sql, file: file, line: line) }, in: self.connection.database,
+                    options
+                ) { options async throws(DqliteError) in try await self.send(round, &results, options, file, line) }
             }
         } catch {
             // The transaction keeps the statements that have succeeded.

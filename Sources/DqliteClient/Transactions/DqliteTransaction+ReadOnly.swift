@@ -9,7 +9,7 @@ extension DqliteTransaction {
         guard self.snapshot == nil, self.state.snapshot == nil else { return try await body(self) }
         if !self.ownsSession, self.state.readOnlyClosures.load(ordering: .relaxed) == 0 {
             let query = DqliteQuery(unsafeSQL: "PRAGMA query_only", isReadOnly: true)
-            let isOn: Bool = try await self.value(query, options: .defaults.measured, file: file, line: line)
+            let isOn: Bool = try await self.value(query, options: .defaults.measured.unlogged, file: file, line: line)
             if isOn { return try await body(self) }
         }
         self.state.readOnlyClosures.add(1, ordering: .relaxed)

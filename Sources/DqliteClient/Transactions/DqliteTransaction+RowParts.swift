@@ -63,8 +63,10 @@ extension DqliteTransaction {
     ) async throws(DqliteError) {
         guard self.connection.link.encoding == .protobuf else { return }
         let counts = DqliteQuery(unsafeSQL: "VALUES (last_insert_rowid()), (total_changes())", isReadOnly: true)
-        let values: [Int64] = try await self.values(counts, as: Int64.self, options: options, file: file, line: line)
-            .collect()
+        let values: [Int64] = try await self.values(
+            counts, as: Int64.self, options: options.unlogged, file: file, line: line
+        )
+        .collect()
         let state = SessionState(lastInsertRowID: values[0], changes: Int64(changes), totalChanges: values[1])
         _ = try await self.connection.run(nil, counts, in: self, options, file, line) {
             requester async throws(DqliteError) in
@@ -90,7 +92,7 @@ extension DqliteTransaction {
             }
             // Other nodes ignore the PRAGMA in a transaction.
             let query = DqliteQuery(unsafeSQL: "PRAGMA foreign_keys", isReadOnly: true)
-            if try await self.value(query, as: Bool.self, options: .defaults.measured) { throw violation }
+            if try await self.value(query, as: Bool.self, options: .defaults.measured.unlogged) { throw violation }
             try await self.set("foreign_keys = ON", file, line)
         }
         var isDeferred = false
