@@ -112,7 +112,9 @@ package struct QueryGeneration: Sendable {
         var rows = SharedRows()
         var queries: [Query] = []
         var children = ChildrenCheck(analyzer.indexed, settings)
-        var outputs: [(file: SourceFile, functions: [QueryFunction])] = []
+        var outputs: [(file: SourceFile, functions: [QueryFunction], records: [RecordOperations])] = []
+        var recordNames: [String: String] = [:]
+        let structs = tables.allStructs
         for file in files.sorted(by: { $0.path < $1.path }) {
             ErrorOutput.begin(file, at: 0)
             var parser = QueryFileParser(file)
@@ -126,13 +128,33 @@ package struct QueryGeneration: Sendable {
                     file, 0, "the name \(file.name).sql is reserved for the code of the migrations; rename this file")
             }
             var functions: [QueryFunction] = []
-            for query in parser.parse(&self.log) {
+            var records: [RecordOperations] = []
+            let parsed = parser.parse(&self.log)
+            for line in parser.records {
+                ErrorOutput.begin(file, at: line.offset)
+                do throws(Mistake) {
+                    var record = try RecordOperations(line, in: analyzer.indexed, tables)
+                    for name in [record.noun, record.nameOfInsert] {
+                        try Self.checkName(name, at: line.offset, statement: names[name], record: recordNames[name])
+                        recordNames[name] = record.table.name
+                    }
+                    try self.analyze(&record, of: line, analyzer, &tables)
+                    functions += record.finders
+                    records.append(record)
+                } catch {
+                    self.log.error(file, error.offset, error.message)
+                }
+            }
+            for var query in parsed {
+                query.tableStructs = structs
                 ErrorOutput.begin(file, at: query.sql.offset(0))
                 do throws(Mistake) {
                     if let other = names.updateValue(fileName, forKey: query.name) {
                         let place = other == fileName ? "this file" : "\(other).sql"
                         throw Mistake(query.nameOffset, "\(place) already has a statement named \(query.name)")
                     }
+                    try Self.checkName(
+                        query.name, at: query.nameOffset, statement: nil, record: recordNames[query.name])
                     var (function, flow) = try analyzer.analyze(query, &self.log)
                     let needed =
                         ["Migrations"] + function.columns.map(\.type.name) + function.parameters.map(\.type.name)
@@ -140,6 +162,8 @@ package struct QueryGeneration: Sendable {
                         throw Mistake(type.offset, "the generated code needs the type \(type.text); rename the row")
                     }
                     try tables.apply(to: &function, of: query, flow)
+                    try RecordArgument.apply(to: &function, of: query, &tables)
+                    try Grouping.apply(to: &function, of: query, tables, in: analyzer.indexed, &self.log)
                     try rows.add(&function, at: query.rowType?.offset ?? query.nameOffset)
                     functions.append(function)
                     queries.append(query)
@@ -154,21 +178,62 @@ package struct QueryGeneration: Sendable {
                     self.log.error(file, error.offset, error.message + (cause ?? ""))
                 }
             }
-            outputs.append((file, functions))
+            outputs.append((file, functions, records))
         }
         tables.addAnnotated(in: queries)
         children.report(tables: tables.structs, &self.log)
-        self.files += outputs.map { file, functions in
+        self.files += outputs.map { file, functions, records in
             File(
                 name: Self.outputName(file.qualifiedName),
-                text: Self.code(functions.map(rows.completed), file, settings))
+                text: Self.code(functions.map(rows.completed), records, file, settings))
         }
     }
 
-    private static func code(_ functions: [QueryFunction], _ source: SourceFile, _ settings: Configuration) -> String {
+    /// Throws if a function of `-- record:` shares its name.
+    ///
+    /// - Parameters:
+    ///   - statement: The file with a statement of that name.
+    ///   - record: The table whose record has a function of that name.
+    private static func checkName(_ name: String, at offset: Int, statement: String?, record: String?) throws(Mistake) {
+        if let statement {
+            throw Mistake(
+                offset,
+                "this record needs the name \(name), which a statement of \(statement).sql has; remove or rename that")
+        }
+        guard let record else { return }
+        throw Mistake(
+            offset,
+            "\"-- record: \(record)\" already has a function named \(name); remove one of them, or rename one, as with "
+                + "\"table: \(ColumnExpansion.quoted(record, in: "\"")) NAME\" in queries.conf")
+    }
+
+    /// Analyzes the statements of a record, and reports everything about them at its line.
+    private mutating func analyze(
+        _ record: inout RecordOperations, of line: RecordLine, _ analyzer: QueryAnalyzer, _ tables: inout TableRows
+    ) throws(Mistake) {
+        let properties = try tables.properties(of: record.type, preferring: record.table, at: line.offset)
+        let (first, prefix) = (self.log.list.count, "in the statements of this record, ")
+        defer { self.log.move(from: first, to: line.file, line.offset, prefix: prefix) }
+        do throws(Mistake) {
+            try record.analyze(properties: properties) { query throws(Mistake) in
+                var (function, flow) = try analyzer.analyze(query, &self.log)
+                try tables.apply(to: &function, of: query, flow)
+                analyzer.schema.failures.report(for: function, of: query, analyzer.schema, &self.log)
+                return function
+            }
+        } catch {
+            throw Mistake(line.offset, prefix + error.message)
+        }
+        self.statements += record.finders + record.writes
+    }
+
+    private static func code(
+        _ functions: [QueryFunction], _ records: [RecordOperations], _ source: SourceFile, _ settings: Configuration
+    ) -> String {
+        let records = records.map { RecordCode(record: $0, settings: settings) }
         var file = SwiftFile(
             source: (source.subfolders + ["\(source.name).sql"]).joined(separator: "/"), settings,
-            types: Set(functions.flatMap(\.typeNames)))
+            types: Set(functions.flatMap(\.typeNames) + records.flatMap(\.typeNames)))
         var functions: [QueryFunction] = functions
         for index in functions.indices {
             for order in functions[index].declareOrders() { order.write(&file, settings.access) }
@@ -181,6 +246,7 @@ package struct QueryGeneration: Sendable {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).write(&file)
             }
+            for record in records { record.write(&file, inBatch: false) }
         }
         file.line()
         file.block("nonisolated extension DqliteBatch") { file in
@@ -188,6 +254,7 @@ package struct QueryGeneration: Sendable {
                 if index > 0 { file.line() }
                 FunctionCode(function: function, settings: settings).writeForBatch(&file)
             }
+            for record in records { record.write(&file, inBatch: true) }
         }
         return file.text
     }

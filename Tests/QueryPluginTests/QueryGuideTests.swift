@@ -15,6 +15,7 @@ struct QueryGuideTests {
         let files = [
             "QueryGuideTests.swift", "Migrations/0001_create_bookmark.sql", "Queries/Bookmarks.sql", "queries.conf",
             "Migrations/0003_create_invoice.sql", "Queries/Invoices.sql", "TableRecordTests.swift",
+            "Migrations/0006_create_flag.sql", "Queries/Flags.sql", "RecordTests.swift",
         ]
         let languages: Set = ["swift", "sql", "conf"]
         #expect(Set(page.examples.map(\.language)) == languages)

@@ -18,6 +18,8 @@ struct ChildrenCheck {
         var keys: [String]
         /// The stored columns from which its values come.
         var origins: Set<Int>
+        /// The keys whose values JSON cannot keep, with what happens to them.
+        var losses: [String]
     }
 
     private let source: Catalog
@@ -57,17 +59,32 @@ struct ChildrenCheck {
                 // Only the running statement knows a computed key.
                 guard !keys.isEmpty, keys.count * 2 == arguments.count else { continue }
                 let origins: Set<Int> = Set(flow.leaves(of: [call]) { _ in true }.compactMap(\.column))
-                self.objects.append(Object(query: query, result: function.columns[index], keys: keys, origins: origins))
+                let values = flow.operands(of: call).enumerated().filter { $0.offset % 2 == 1 }.map(
+                    \.element.classes.notNull)
+                let losses = zip(keys, values).compactMap { key, classes -> String? in
+                    if classes == .blob { return "fails for the BLOB of \(Schema.quoted(key))" }
+                    return classes.intersects(.real) && classes.isSubset(of: .number)
+                        ? "rounds the REAL of \(Schema.quoted(key)) to 15 digits" : nil
+                }
+                self.objects.append(
+                    Object(query: query, result: function.columns[index], keys: keys, origins: origins, losses: losses))
             }
         }
     }
 
-    /// Reports each missing key.
+    /// Reports each missing key, and values that JSON cannot keep.
     func report(tables: [Struct], _ diagnostics: inout Diagnostics) {
         for object in self.objects {
             let (query, type): (Query, String) = (object.query, object.result.type.name)
             let named: Struct? = (tables + self.rows).first { type == "DqliteChildren<\($0.name)>" }
-            guard let child = named ?? Self.table(for: object, among: tables) else { continue }
+            let child = named ?? Self.table(for: object, among: tables)
+            if let loss = object.losses.first, child != nil || type.hasPrefix("DqliteChildren<") {
+                diagnostics.finding(
+                    .children, in: query, query.sql.offset(query.sql.firstName("json_object") ?? 0),
+                    "the JSON of \(object.result.name) \(loss); write a LEFT JOIN with sqlc.embed, and name its "
+                        + "table in \"-- children:\"")
+            }
+            guard let child else { continue }
             let condition: String = named == nil ? "if \(type) contains \(child.name), " : ""
             for column in child.columns where !object.keys.contains(where: { Self.fits($0, column) }) {
                 let problem: String =

@@ -11,7 +11,7 @@ enum StatementFinding: String {
     case decimal
     /// A decimal is computed as a REAL.
     case digits
-    /// A `json_object` lacks a key of its struct.
+    /// A `json_object` lacks a key of its struct or changes a value, or a join could omit or repeat rows.
     case children
     /// SQLite reads a name in double quotes as a string.
     case quoted

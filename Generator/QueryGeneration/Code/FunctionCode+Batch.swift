@@ -5,7 +5,7 @@ extension FunctionCode {
         file.documentation(self.function.documentation)
         let (changes, source, line) = (self.free("callChanges"), self.free("callFile"), self.free("callLine"))
         if !self.function.isReadOnly { file.line("@discardableResult") }
-        file.line("\(self.settings.access)mutating func \(self.function.name)(")
+        file.line("\(self.settings.access)mutating func \(SwiftName.escaped(self.function.name))(")
         file.indented { file in
             if !self.signature.isEmpty { file.wrapped(self.signature, hasTrailingComma: true) }
             if counts { file.line("requiringChanges \(changes): Int? = nil,") }
@@ -39,6 +39,7 @@ extension FunctionCode {
             return "$0.result.changes == 0 ? 0 : Int($0.result.lastInsertRowID)"
         case .lastid: return "try $0.values(as: Int.self).last ?? 0"
         case .one, .optional, .many:
+            if self.function.grouping != nil { return "try \(self.free("grouping")).\(self.method)(in: $0)" }
             let type = self.function.columns[0].type
             guard self.function.rowType == nil, let wrapper = type.wrapper else { return "try $0.\(self.method)()" }
             let stored = "try $0.\(self.method)(as: \(wrapper).self)"

@@ -11,16 +11,21 @@ struct FunctionCode {
     /// Returns a name that no parameter has.
     func free(_ name: String) -> String {
         var name = name
-        while self.function.parameters.contains(where: { $0.name == name }) { name += "_" }
+        while self.function.parameters.contains(where: { $0.name == name }) || name == self.function.record?.label {
+            name += "_"
+        }
         return name
     }
 
     /// The declarations of the statement's parameters.
     var signature: [String] {
-        let values = self.parameters.filter { $0.kind != .row }.map { parameter in
+        var values = self.parameters.filter { $0.kind != .row && !$0.isFromRecord }.map { parameter in
             let type = parameter.type.spelled
             let list: String = parameter.isOptionalList ? "[\(type)]?" : "[\(type)]"
             return "\(SwiftName.escaped(parameter.name)): \(parameter.kind == .list ? list : type)"
+        }
+        if let record = self.function.record, !record.isArray {
+            values.insert("\(SwiftName.escaped(record.label)): \(record.type)", at: 0)
         }
         return self.rowParameters.isEmpty ? values : ["_ \(self.free("rows")): [\(self.rowTuple)]"] + values
     }
@@ -33,7 +38,7 @@ struct FunctionCode {
         }
         let (options, source, line) = (self.free("callOptions"), self.free("callFile"), self.free("callLine"))
         let result = self.result
-        file.line("\(self.settings.access)func \(self.function.name)(")
+        file.line("\(self.settings.access)func \(SwiftName.escaped(self.function.name))(")
         file.indented { file in
             if !self.signature.isEmpty { file.wrapped(self.signature, hasTrailingComma: true) }
             file.line("options \(options): DqliteCallOptions = .defaults,")
@@ -49,6 +54,7 @@ struct FunctionCode {
 
     /// The type of the values for an inserted row.
     private var rowTuple: String {
+        if let record = self.function.record, record.isArray { return record.type }
         let parameters = self.rowParameters
         if parameters.count == 1 { return parameters[0].type.spelled }
         return "(" + parameters.map { "\(SwiftName.escaped($0.name)): \($0.type.spelled)" }.joined(separator: ", ")
@@ -62,6 +68,7 @@ struct FunctionCode {
         switch self.function.command {
         case .one: self.element
         case .optional: self.element + "?"
+        case .many where self.function.grouping != nil: "[\(self.element)]"
         case .many: "DqliteDecodedRowSequence<\(self.element)>"
         case .exec: ""
         case .execrows, .lastid: "Int"
@@ -90,6 +97,10 @@ struct FunctionCode {
             file.line("return try await self.values(\(query), as: Int.self, \(options))")
             file.indented { $0.line(".collect().last ?? 0") }
         case .one, .optional, .many:
+            guard self.function.grouping == nil else {
+                return file.line(
+                    "return try await \(self.free("grouping")).\(self.method)(\(query), in: self, \(options))")
+            }
             let (method, type) = (self.method, self.function.columns[0].type)
             guard self.function.rowType == nil, let wrapper = type.wrapper else {
                 return file.line("return try await self.\(method)(\(query), \(options))")
@@ -103,6 +114,12 @@ struct FunctionCode {
     }
 
     func writeQuery(_ query: String, _ file: inout SwiftFile) {
+        for parameter in self.parameters where parameter.isFromRecord && parameter.kind == .value {
+            let (name, record) = (
+                SwiftName.escaped(parameter.name), SwiftName.escaped(self.function.record?.label ?? "")
+            )
+            file.line("let \(name): \(parameter.type.spelled) = \(record).\(name)")
+        }
         if self.function.parts.isEmpty { self.write(self.function.pieces, isFirst: true, query, &file) }
         self.writeParts(query, &file)
         if !self.function.parameters.isEmpty { file.line("\(query).sendsSQLUnchanged = true") }
@@ -115,8 +132,9 @@ struct FunctionCode {
             if self.function.splitting == .keepsRows { file.line("\(query).undoesRowsOnFailure = true") }
         case nil: break
         }
-        guard self.function.rowType != nil else { return }
+        guard let row = self.function.rowType else { return }
         file.list("\(query).columnOrder = [", self.function.columnOrder.map(\.description), "]")
+        self.function.grouping?.write(self.free("grouping"), of: row, &file)
     }
 
     /// - Parameter isFirst: Whether the pieces begin the statement.
@@ -147,7 +165,8 @@ struct FunctionCode {
                 file.indented { file in
                     for index in parameters {
                         let value = self.argument(index) {
-                            self.rowParameters.count == 1 ? "row" : "row." + SwiftName.escaped($0.name)
+                            self.rowParameters.count == 1 && !$0.isFromRecord
+                                ? "row" : "row." + SwiftName.escaped($0.name)
                         }
                         file.line("bindings.append(\(value))")
                     }

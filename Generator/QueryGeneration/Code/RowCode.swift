@@ -121,6 +121,10 @@ struct RowCode {
                 let (name, type) = (SwiftName.escaped(inner), column.table?.name ?? Self.type(ofGroup: inner))
                 guard properties.last?.name != name else { continue }
                 let count: Int = self.columns.count { $0.group == inner }
+                if column.isChild {
+                    properties.append((name, "[\(type)]", "row.skipNulls(\(count)) ? [] : [\(type)(from: &row)]"))
+                    continue
+                }
                 let check: String = column.table?.isOptional == true ? "row.skipNulls(\(count)) ? nil : " : ""
                 properties.append((name, column.table?.spelled ?? type, "\(check)\(type)(from: &row)"))
             } else {

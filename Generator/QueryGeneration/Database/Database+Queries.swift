@@ -25,6 +25,15 @@ extension Database {
         return (compiles(), self.withoutQuotedStrings(compiles))
     }
 
+    /// Calls `body` while foreign keys are on, so that the programs of statements contain their actions.
+    func withForeignKeys<Result>(_ body: () -> Result) -> Result {
+        var wasOn = 0
+        try? self.rows("PRAGMA foreign_keys") { wasOn = $0.integer(0) }
+        try? self.run("PRAGMA foreign_keys = ON")
+        defer { try? self.run("PRAGMA foreign_keys = \(wasOn)") }
+        return body()
+    }
+
     /// Returns the value of an expression as SQL, or `nil` if it is NULL or fails.
     func literal(of expression: String) -> String? {
         var literal: String?

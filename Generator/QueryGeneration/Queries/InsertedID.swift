@@ -41,7 +41,8 @@ struct InsertedID {
         }
         if update != nil || self.type != nil {
             let alias = ["rowid", "_rowid_", "oid"].first { schema.column(table.name, $0) == nil } ?? "rowid"
-            self.returning = " RETURNING " + (key.map { ColumnExpansion.quoted($0.name) } ?? alias)
+            // Without the sign, SQLite 3.40 returns a REAL if the table's first column is one.
+            self.returning = " RETURNING +" + (key.map { ColumnExpansion.quoted($0.name) } ?? alias)
         }
         if let other = Self.keyBesideRowID(of: table, sql, schema, database) {
             diagnostics.finding(

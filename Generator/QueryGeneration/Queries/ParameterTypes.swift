@@ -65,6 +65,7 @@ struct ParameterTypes {
             }
         }
         for annotation in unused where !(names + numbers.names).contains(annotation.name) {
+            if RecordArgument.structName(in: annotation).map(query.tableStructs.contains) == true { continue }
             let hint = Suggestion.hint(for: annotation.name, in: names)
             throw Mistake(annotation.offset, "the statement has no parameter \(annotation.name)\(hint)")
         }

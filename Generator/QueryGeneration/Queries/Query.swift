@@ -51,4 +51,8 @@ struct Query {
     var sql: SQLText
     /// The macros of sqlc that the statement contained, by offset.
     var macros: [Int: SQLCMacros.Kind] = [:]
+    /// The embedded tables in `-- children:`, each with the name after AS.
+    var children: [(table: SourceFile.Word, property: SourceFile.Word?)] = []
+    /// The structs of all tables. An annotation with one of them can name a ``RecordArgument`` instead of a parameter.
+    var tableStructs: Set<String> = []
 }

@@ -73,6 +73,32 @@ struct QueryFileParser {
         return queries
     }
 
+    /// The lines `-- record:`, wherever they are.
+    var records: [RecordLine] {
+        self.tokens.indices.flatMap { index in
+            self.recordedTables(self.tokens[index]).map { table in
+                var line = RecordLine(file: self.file, table: table.text, offset: table.offset)
+                for kinds in self.tokens[(index + 1)...].lazy.map({ self.annotation($0)?.acceptedKinds }) {
+                    guard let kinds else { break }
+                    line.accepted.formUnion(kinds)
+                }
+                return line
+            }
+        }
+    }
+
+    /// Returns the tables of `-- record: flag, rule`. With anything but a list of names, such a comment is prose.
+    private func recordedTables(_ token: Token) -> [SourceFile.Word] {
+        guard let annotation = self.annotation(token), annotation.key == "record", let first = annotation.words.first
+        else { return [] }
+        let sql = SQLText(self.file.text(first.offset..<token.range.upperBound))
+        let items = sql.items(0..<sql.count - (sql.isSymbol(sql.count - 1, ";") ? 1 : 0))
+        let tables = items.filter { $0.count == 1 }.map(\.lowerBound).compactMap { index in
+            sql.name(index).map { SourceFile.Word(text: $0, offset: first.offset + sql.offset(index)) }
+        }
+        return tables.count == items.count ? tables : []
+    }
+
     /// Reports the first invisible character that its statement does not accept.
     private func reportInvisibleCharacter(_ queries: [Query], _ diagnostics: inout Diagnostics) {
         for found in self.file.invisibleCharacters(in: self.tokens) {
@@ -86,11 +112,14 @@ struct QueryFileParser {
 
     /// Reports annotations that have no effect, because they are not between a name and its statement.
     private func reportMisplacedAnnotations(_ diagnostics: inout Diagnostics) {
-        var followsName = false
+        var (followsName, followsRecord) = (false, false)
         for token in self.tokens {
             if token.kind != .comment { followsName = false }
+            if followsRecord, self.annotation(token)?.acceptedKinds != nil { continue }
+            followsRecord = !self.recordedTables(token).isEmpty
             guard let annotation = self.annotation(token),
                 Self.annotations.contains(annotation.key) || annotation.acceptedKinds != nil
+                    || annotation.children != nil
             else { continue }
             if annotation.key == "name" { followsName = true }
             guard !followsName else { continue }
@@ -115,6 +144,23 @@ struct QueryFileParser {
         /// The words after the colon, with their offsets.
         var words: [SourceFile.Word]
         var offset: Int
+
+        /// The items of `-- children: rule AS rules, tag`. With other words, such a comment is documentation.
+        var children: [(table: SourceFile.Word, property: SourceFile.Word?)]? {
+            var items: [[SourceFile.Word]] = [[]]
+            for word in self.words {
+                let parts = word.text.split(separator: ",", omittingEmptySubsequences: false)
+                for (index, part) in parts.enumerated() {
+                    if index > 0 { items.append([]) }
+                    if !part.isEmpty { items[items.count - 1].append(.init(text: String(part), offset: word.offset)) }
+                }
+            }
+            let fits = items.allSatisfy { words in
+                words.count == 1
+                    || words.count == 3 && words[1].text.uppercased() == "AS" && SwiftName.isName(words[2].text)
+            }
+            return self.key == "children" && fits ? items.map { ($0[0], $0.count == 3 ? $0[2] : nil) } : nil
+        }
 
         /// The findings in `-- accept:`. With other words, such a comment is documentation.
         var acceptedKinds: [StatementFinding]? {
@@ -200,6 +246,8 @@ struct QueryFileParser {
             if annotation?.key == "name" { return }
             if let annotation, Self.annotations.contains(annotation.key) {
                 try Self.apply(annotation, to: &query)
+            } else if let children = annotation?.children {
+                query.children += children
             } else if let kinds = annotation?.acceptedKinds {
                 query.accepted.formUnion(kinds)
             } else {

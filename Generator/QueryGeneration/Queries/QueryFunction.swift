@@ -23,6 +23,8 @@ struct QueryFunction: Sendable {
         var hasColumn = false
         /// Whether a list itself can be `nil`. ``type`` describes its elements.
         var isOptionalList = false
+        /// Whether the value is a property of ``QueryFunction/record``.
+        var isFromRecord = false
 
         init(name: String, _ type: SwiftType, isOptional: Bool, kind: Kind, position: Int) {
             self.name = name
@@ -49,6 +51,8 @@ struct QueryFunction: Sendable {
         var choosesNull = false
         /// Whether SQLite reports a declared type, which an expression does not have.
         var hasDeclaredType = false
+        /// Whether ``group`` is an array of children.
+        var isChild = false
     }
 
     /// A part of the statement's text, with the indexes of the parameters to bind for it.
@@ -84,6 +88,9 @@ struct QueryFunction: Sendable {
     var changesView = false
     /// Whether the rows may go into several statements, or `nil` if the statement repeats none.
     var splitting: RowSplitting?
+    var record: RecordArgument?
+    /// This is `nil` unless the rows have children.
+    var grouping: Grouping?
 
     /// Returns the index of the parameter from which a bound value comes, which can be one of ``otherForms``.
     func source(of value: Int) -> Int {

@@ -20,11 +20,7 @@ enum RowSplitting: Equatable {
     init?(_ query: Query, in database: Database, _ diagnostics: inout Diagnostics) {
         guard let offset = query.manyValuesOffset else { return nil }
         // The actions of foreign keys, and their triggers, belong to the statement.
-        var wasOn = 0
-        try? database.rows("PRAGMA foreign_keys") { wasOn = $0.integer(0) }
-        try? database.run("PRAGMA foreign_keys = ON")
-        defer { try? database.run("PRAGMA foreign_keys = \(wasOn)") }
-        self = Self.analyze(query.sql, database)
+        self = database.withForeignKeys { Self.analyze(query.sql, database) }
         guard let problem = self.problem, !query.accepted.contains(.rows) else { return }
         diagnostics.warning(
             query.sql.file, offset,

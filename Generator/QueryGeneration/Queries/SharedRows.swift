@@ -12,7 +12,7 @@ struct SharedRows {
         func describe(_ columns: [QueryFunction.Column], _ index: Int) -> String {
             guard index < columns.count else { return "no column \(index + 1)" }
             let column = columns[index]
-            let name = (column.group.map { $0 + "." } ?? "") + column.name
+            let name = (column.group.map { $0 + (column.isChild ? "[]." : ".") } ?? "") + column.name
             return "\"\(name): \(column.type.name)\(column.type.form.map { " " + $0.rawValue } ?? "")\""
         }
         for index in 0..<max(columns.count, known.count) {

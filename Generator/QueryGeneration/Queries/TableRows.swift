@@ -94,7 +94,7 @@ struct TableRows {
                     let (order, isOptional) = Self.match(row, indexes, of: columns, flow),
                     group != nil ? order == indexes : !isOptional && query.rowType?.text ?? row.type == row.type
                 else { continue }
-                try self.use(row, by: function, at: query.nameOffset)
+                try self.use(row, needing: function.typeNames, at: query.nameOffset)
                 guard group != nil else {
                     function.rowType = row.type
                     function.sharesRowType = true
@@ -136,7 +136,38 @@ struct TableRows {
         }
     }
 
-    private func typeName(of table: Schema.Table) -> String {
+    // MARK: Records
+
+    var schema: Schema { self.analyzer.schema }
+
+    /// The structs that tables and views would have.
+    var allStructs: Set<String> { Set(self.schema.tables.filter { !$0.isInternal }.map(self.typeName)) }
+
+    func table(ofStruct type: String) -> Schema.Table? { self.used[type]?.table }
+
+    func knownProperties(of type: String) -> [QueryFunction.Column]? { self.used[type]?.columns }
+
+    /// Generates one of ``allStructs``, and returns its properties.
+    mutating func properties(of type: String, preferring own: Schema.Table? = nil, at offset: Int) throws(Mistake)
+        -> [QueryFunction.Column]
+    {
+        guard let table = own ?? self.schema.tables.first(where: { self.typeName(of: $0) == type }),
+            let row = self.row(of: table, count: self.schema.visibleColumns(of: table).count, [])
+        else {
+            throw Mistake(offset, "the types of \(type) are not known; write a statement that selects its rows first")
+        }
+        try self.use(row, needing: [], at: offset)
+        return row.columns
+    }
+
+    /// The name of a table in those of its functions: that of a chosen struct, or else its own.
+    func noun(of table: Schema.Table) -> String {
+        let setting = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
+        let name = setting.map { $0.hasSuffix("Record") && $0 != "Record" ? String($0.dropLast(6)) : $0 } ?? table.name
+        return SwiftName.variable(name) ?? SwiftName.variable("table " + name) ?? "table"
+    }
+
+    func typeName(of table: Schema.Table) -> String {
         // The suffix keeps the struct from hiding a type such as `Task`, and from being the row of a statement.
         let name: String = SwiftName.variable(table.name) ?? SwiftName.variable("table " + table.name) ?? "table"
         let setting: String? = self.settings.tables.last { $0.table.lowercased() == table.name.lowercased() }?.type
@@ -208,8 +239,8 @@ struct TableRows {
         return self.rows[table.name]
     }
 
-    private mutating func use(_ row: Row, by function: QueryFunction, at offset: Int) throws(Mistake) {
-        let needed: [String] = Self.needed + function.typeNames + self.settings.columns.map(\.type.name)
+    private mutating func use(_ row: Row, needing types: [String], at offset: Int) throws(Mistake) {
+        let needed: [String] = Self.needed + types + self.settings.columns.map(\.type.name)
         guard self.used[row.type]?.table.name ?? row.table.name == row.table.name, !self.otherTypes.contains(row.type),
             !needed.contains(row.type)
         else { throw Self.conflict(row, at: offset) }

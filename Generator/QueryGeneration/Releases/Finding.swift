@@ -18,7 +18,9 @@ struct Finding {
         self.kind = kind
         self.subject = subject
         self.problem = problem
-        self.statements = statements
+        // The statements of a record share their names.
+        var seen: Set<String> = []
+        self.statements = statements.filter { seen.insert($0).inserted }
     }
 
     /// The safe order of releases.

@@ -63,6 +63,18 @@ struct Diagnostics {
         self.finding(query.sql.file, offset, message + "; if this is intended, add \"-- accept: \(kind.rawValue)\"")
     }
 
+    /// Moves the messages from an index on to a line, because they are about SQL that this line has generated.
+    mutating func move(from index: Int, to file: SourceFile, _ offset: Int, prefix: String) {
+        let moved = self.list[index...]
+        self.list.removeSubrange(index...)
+        for var diagnostic in moved {
+            (diagnostic.line, diagnostic.column) = file.position(of: offset)
+            diagnostic.path = file.path
+            diagnostic.message = prefix + diagnostic.message
+            if !self.list.contains(diagnostic) { self.list.append(diagnostic) }
+        }
+    }
+
     private mutating func add(_ severity: Diagnostic.Severity, _ file: SourceFile, _ offset: Int, _ message: String) {
         let (line, column) = file.position(of: offset)
         self.list.append(

@@ -64,7 +64,7 @@ public struct DqliteBatchOutput: Sendable {
         try self.atMostOne(self.values(as: type))
     }
 
-    private func decoded<Value>(
+    func decoded<Value>(
         _ decode: (DqliteRow) throws(DqliteDecodingError) -> Value
     ) throws(DqliteError) -> [Value] {
         do throws(DqliteDecodingError) {
@@ -74,12 +74,12 @@ public struct DqliteBatchOutput: Sendable {
         }
     }
 
-    private func one<Value>(_ values: [Value]) throws(DqliteError) -> Value {
+    func one<Value>(_ values: [Value]) throws(DqliteError) -> Value {
         guard let value = try self.atMostOne(values) else { throw self.error(.noRow, "the statement returned no row") }
         return value
     }
 
-    private func atMostOne<Value>(_ values: [Value]) throws(DqliteError) -> Value? {
+    func atMostOne<Value>(_ values: [Value]) throws(DqliteError) -> Value? {
         if values.count > 1 { throw self.error(.severalRows, "the statement returned more than one row") }
         return values.first
     }

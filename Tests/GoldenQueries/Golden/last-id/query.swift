@@ -13,7 +13,7 @@ nonisolated extension DqliteQueryable {
     ) async throws -> Int {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING id
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING +id
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.sendsSQLUnchanged = true
@@ -29,7 +29,7 @@ nonisolated extension DqliteQueryable {
     ) async throws -> Int {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING rowid
+                INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING +rowid
                 """, isReadOnly: false)
         query.bindings.append(text)
         query.sendsSQLUnchanged = true
@@ -74,7 +74,7 @@ nonisolated extension DqliteQueryable {
     ) async throws -> Int {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING id
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING +id
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.sendsSQLUnchanged = true
@@ -116,7 +116,7 @@ nonisolated extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING id
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT (name) DO UPDATE SET uses = uses + 1 RETURNING +id
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.sendsSQLUnchanged = true
@@ -132,7 +132,7 @@ nonisolated extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING rowid
+                INSERT INTO word (text) VALUES (:text) ON CONFLICT DO UPDATE SET uses = uses + 1 RETURNING +rowid
                 """, isReadOnly: false)
         query.bindings.append(text)
         query.sendsSQLUnchanged = true
@@ -177,7 +177,7 @@ nonisolated extension DqliteBatch {
     ) -> DqliteBatchStatement<Int> {
         var query = DqliteQuery(
             unsafeSQL: """
-                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING id
+                INSERT INTO label (name) VALUES (:name) ON CONFLICT DO UPDATE SET uses = uses + 1 WHERE uses < 2 RETURNING +id
                 """, isReadOnly: false)
         query.bindings.append(name)
         query.sendsSQLUnchanged = true

@@ -1,0 +1,57 @@
+/// Finds what in a statement with `-- children:` could repeat a child, or leave one out.
+struct JoinedSources {
+    private let sql: SQLText
+    private let catalog: Catalog
+    /// The FROM clause of the result, or `nil` if it has none.
+    private let from: (start: Int, clause: FromClause)?
+
+    init(_ sql: SQLText, in catalog: Catalog) {
+        self.sql = sql
+        self.catalog = catalog
+        self.from = Self.from(in: sql, after: 0, depth: 0)
+    }
+
+    /// The number of tables and subqueries in the join.
+    var count: Int { self.from?.clause.sources.flatMap(\.leaves).count ?? 0 }
+
+    /// Whether the result is one join of two ordinary tables, which has each pair of rows at most once.
+    var isPair: Bool {
+        guard let sources = self.from?.clause.sources, self.count == 2, self.sql.withClause.isEmpty else {
+            return false
+        }
+        return sources.allSatisfy { self.table(of: $0, in: self.sql)?.isView == false }
+            && self.sql.first(from: 0, depth: 0) { self.sql.isWord($0, "UNION") } == nil
+    }
+
+    /// Returns the first LIMIT in the join's sources that counts anything but parents, or the name of a view with one.
+    ///
+    /// - Parameter parents: The tables that have the parents, and no children.
+    func limit(besides parents: Set<String>) -> Int? {
+        guard let (start, clause) = self.from else { return nil }
+        let select = self.sql.first(from: 0, depth: 0) { self.sql.isWord($0, "SELECT") } ?? 0
+        var views: Set<String> = []
+        func limits(_ token: Int, _ sql: SQLText) -> Bool {
+            if sql.isWord(token, "LIMIT") {
+                let depth = sql.depths[token]
+                let open = (0..<token).last { sql.depths[$0] < depth } ?? -1
+                let sources = Self.from(in: sql, after: open + 1, depth: depth)?.clause.sources ?? []
+                return sources.count != 1 || !parents.contains(self.table(of: sources[0], in: sql)?.name ?? "")
+            }
+            guard sql.tokens[token].kind != .string, let view = sql.name(token).flatMap(self.catalog.schema.table),
+                view.isView, views.insert(view.name).inserted,
+                let definition = self.catalog.database.definition(named: view.name)
+            else { return false }
+            return definition.tokens.indices.contains { limits($0, definition) }
+        }
+        return [0..<select, start..<clause.end].joined().first { limits($0, self.sql) }
+    }
+
+    private func table(of source: FromClause.Source, in sql: SQLText) -> Schema.Table? {
+        sql.name(source.tokens.upperBound - 1).flatMap(self.catalog.schema.table)
+    }
+
+    private static func from(in sql: SQLText, after start: Int, depth: Int) -> (start: Int, clause: FromClause)? {
+        sql.first(from: start, depth: depth) { sql.isWord($0, "FROM") && !sql.isWord($0 - 1, "DISTINCT") }
+            .map { ($0, FromClause(sql, at: $0)) }
+    }
+}
