@@ -5,7 +5,7 @@ import Logging
 
 /// Measures the rows of `scripts/benchmark features` that need Swift. Benchmarks/Python/features.py starts it.
 ///
-///     feature-benchmark records|children|migrations|reads|closure|statements|order [quick]
+///     feature-benchmark records|children|tables|migrations|reads|closure|statements|order [quick]
 ///     feature-benchmark memory ADDRESS [quick]
 ///
 /// The node runs in this process, except for `memory`, which measures only the client.
@@ -35,6 +35,7 @@ import Logging
             switch arguments.first {
             case "records": try await benchmark.records()
             case "children": try await benchmark.children()
+            case "tables": try await benchmark.tables()
             case "migrations": try await benchmark.migrations()
             case "reads": try await benchmark.reads()
             case "closure": try await benchmark.closure()

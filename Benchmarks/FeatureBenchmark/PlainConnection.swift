@@ -23,7 +23,10 @@ final class PlainConnection {
             try self.connection.check(sqlite3_reset(self.handle))
         }
 
+        var columnCount: Int32 { sqlite3_column_count(self.handle) }
+
         func integer(_ column: Int32) -> Int { Int(sqlite3_column_int64(self.handle, column)) }
+        func real(_ column: Int32) -> Double { sqlite3_column_double(self.handle, column) }
         func text(_ column: Int32) -> String { String(cString: sqlite3_column_text(self.handle, column)) }
     }
 

@@ -323,6 +323,7 @@ ROWS: dict[str, Callable[[Features], None]] = {
     "updates": Features.updates,
     "records": lambda features: features.swift("records"),
     "children": lambda features: features.swift("children"),
+    "tables": lambda features: features.swift("tables"),
     "migrations": lambda features: features.swift("migrations"),
     "reads": lambda features: features.swift("reads"),
     "closure": lambda features: features.swift("closure"),
