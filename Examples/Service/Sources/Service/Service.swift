@@ -61,21 +61,18 @@ func routes(_ database: DqliteDatabase, _ feed: Feed) -> Router<BasicRequestCont
     router.post("bookmarks") { request, context in
         let new = try await request.decode(as: Bookmark.self, context: context)
         do throws {
-            try await database.addBookmark(id: new.id, url: new.url, created: new.created)
+            try await database.insertBookmark(id: new.id, url: new.url, created: new.created)
         } catch let error as DqliteError where error.isUniqueViolation {
             throw HTTPError(.conflict)
         }
         return HTTPResponse.Status.created
     }
-    // Replaces a bookmark, or adds it. An error in the closure, such as HTTPError, rolls back the transaction.
+    // Replaces a bookmark, or adds it.
     router.put("bookmarks/:id") { request, context in
         let new = try await request.decode(as: Bookmark.self, context: context)
         let id = try context.parameters.require("id", as: Int.self)
         guard new.id == id else { throw HTTPError(.badRequest) }
-        try await database.write(repeatable: true) { transaction in
-            _ = try await transaction.deleteBookmark(id: new.id)
-            try await transaction.addBookmark(id: new.id, url: new.url, created: new.created)
-        }
+        try await database.upsert(new)
         return HTTPResponse.Status.ok
     }
     return router

@@ -1,8 +1,4 @@
--- name: addBookmark :exec
-INSERT INTO bookmark (id, url, created) VALUES (:id, :url, :created);
-
--- name: bookmark :optional
-SELECT * FROM bookmark WHERE id = :id;
+-- record: bookmark
 
 -- name: recentBookmarks :many
 SELECT * FROM bookmark ORDER BY created DESC LIMIT :count;
@@ -18,6 +14,3 @@ WHERE (:url IS NULL OR url = :url)
     AND (:after IS NULL OR url > :after)
 ORDER BY CASE WHEN :sort = 'newest' THEN created END DESC, CASE WHEN :sort = 'url' THEN url END, id DESC
 LIMIT 20;
-
--- name: deleteBookmark :execrows
-DELETE FROM bookmark WHERE id = :id;
