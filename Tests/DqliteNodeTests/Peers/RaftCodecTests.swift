@@ -117,7 +117,7 @@ import Testing
         #expect(mark.report == message.report)
     }
 
-    @Test("a follower's capacity is in the flags, with the bit by which 0.9.0 reads its size")
+    @Test("a follower's capacity is in the flags")
     func capacity() throws {
         var message = Message.appendEntriesResult(AppendEntriesResult(term: Term(2), lastLogIndex: .zero))
         (message.report.capacity.cannotApply, message.report.capacity.logIsFull) = (true, true)
@@ -125,7 +125,7 @@ import Testing
         message.report.urges = true
         message.report.capacity.isReceiving = true
         let frame = try #require(RaftCodec.frames(of: message, allocator: ByteBufferAllocator()).first)
-        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_01f0)
+        #expect(frame.getInteger(at: 40, endianness: .little, as: UInt64.self) == 0xffff_ff00_0003_01b0)
         guard case .round(let mark) = try RaftCodec.message(frame) else {
             throw SnapshotError(.malformed, "the report is missing")
         }
