@@ -87,6 +87,11 @@ struct Schema {
         return self.tables.first { $0.name.lowercased() == name }
     }
 
+    /// Returns a name for the rowid that no column hides, or `nil` if there is none.
+    func nameOfRowID(in table: Table) -> String? {
+        table.isWithoutRowID ? nil : ["rowid", "_rowid_", "oid"].first { self.column(table.name, $0) == nil }
+    }
+
     func column(_ table: String, _ name: String) -> Column? {
         self.table(table).flatMap { self.index(of: name, in: $0) }.map { self.columns[$0] }
     }

@@ -177,9 +177,8 @@ struct ColumnExpansion {
         of table: String?, at star: Int, _ select: Int, _ aliases: inout [Int: String]
     ) -> [String]? {
         let (sql, depth) = (self.sql, self.sql.depths[star])
-        let from = sql.first(from: star, depth: depth) { sql.isWord($0, "FROM") && !sql.isWord($0 - 1, "DISTINCT") }
-        guard let from else { return nil }
-        let clause = FromClause(sql, at: from)
+        guard let clause = FromClause.first(in: sql, from: star, depth: depth) else { return nil }
+        let from = clause.start
         let star = StarColumns(
             sql: sql, database: self.database, sources: clause.sources, commonTables: self.commonTables(around: select))
         // ORDER BY prefers the columns of `*` to other columns with the same name, as it does for names after AS.

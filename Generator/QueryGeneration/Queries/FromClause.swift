@@ -17,6 +17,8 @@ struct FromClause {
     }
 
     let sources: [Source]
+    /// The index of the keyword FROM.
+    let start: Int
     /// The index of the token after the clause.
     let end: Int
 
@@ -34,8 +36,15 @@ struct FromClause {
                 || (sql.isWord(index, "ON") && sql.isWord(index + 1, "CONFLICT")
                     && (sql.isWord(index + 2, "DO") || sql.isSymbol(index + 2, "(")))
         }
+        self.start = from
         self.end = next ?? sql.end(from: from, depth: depth)
         self.sources = Self.sources(sql, from + 1..<self.end)
+    }
+
+    /// Returns the next clause at a depth, or `nil` if there is none before the surrounding parentheses end.
+    static func first(in sql: SQLText, from start: Int, depth: Int) -> FromClause? {
+        sql.first(from: start, depth: depth) { sql.isWord($0, "FROM") && !sql.isWord($0 - 1, "DISTINCT") }
+            .map { FromClause(sql, at: $0) }
     }
 
     private static func sources(_ sql: SQLText, _ tokens: Range<Int>) -> [Source] {

@@ -40,7 +40,7 @@ struct InsertedID {
             self.type = key.type
         }
         if update != nil || self.type != nil {
-            let alias = ["rowid", "_rowid_", "oid"].first { schema.column(table.name, $0) == nil } ?? "rowid"
+            let alias = schema.nameOfRowID(in: table) ?? "rowid"
             // Without the sign, SQLite 3.40 returns a REAL if the table's first column is one.
             self.returning = " RETURNING +" + (key.map { ColumnExpansion.quoted($0.name) } ?? alias)
         }

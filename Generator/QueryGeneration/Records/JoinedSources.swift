@@ -3,20 +3,20 @@ struct JoinedSources {
     private let sql: SQLText
     private let catalog: Catalog
     /// The FROM clause of the result, or `nil` if it has none.
-    private let from: (start: Int, clause: FromClause)?
+    private let from: FromClause?
 
     init(_ sql: SQLText, in catalog: Catalog) {
         self.sql = sql
         self.catalog = catalog
-        self.from = Self.from(in: sql, after: 0, depth: 0)
+        self.from = FromClause.first(in: sql, from: 0, depth: 0)
     }
 
     /// The number of tables and subqueries in the join.
-    var count: Int { self.from?.clause.sources.flatMap(\.leaves).count ?? 0 }
+    var count: Int { self.from?.sources.flatMap(\.leaves).count ?? 0 }
 
     /// Whether the result is one join of two ordinary tables, which has each pair of rows at most once.
     var isPair: Bool {
-        guard let sources = self.from?.clause.sources, self.count == 2, self.sql.withClause.isEmpty else {
+        guard let sources = self.from?.sources, self.count == 2, self.sql.withClause.isEmpty else {
             return false
         }
         return sources.allSatisfy { self.table(of: $0, in: self.sql)?.isView == false }
@@ -27,14 +27,14 @@ struct JoinedSources {
     ///
     /// - Parameter parents: The tables that have the parents, and no children.
     func limit(besides parents: Set<String>) -> Int? {
-        guard let (start, clause) = self.from else { return nil }
+        guard let clause = self.from else { return nil }
         let select = self.sql.first(from: 0, depth: 0) { self.sql.isWord($0, "SELECT") } ?? 0
         var views: Set<String> = []
         func limits(_ token: Int, _ sql: SQLText) -> Bool {
             if sql.isWord(token, "LIMIT") {
                 let depth = sql.depths[token]
                 let open = (0..<token).last { sql.depths[$0] < depth } ?? -1
-                let sources = Self.from(in: sql, after: open + 1, depth: depth)?.clause.sources ?? []
+                let sources = FromClause.first(in: sql, from: open + 1, depth: depth)?.sources ?? []
                 return sources.count != 1 || !parents.contains(self.table(of: sources[0], in: sql)?.name ?? "")
             }
             guard sql.tokens[token].kind != .string, let view = sql.name(token).flatMap(self.catalog.schema.table),
@@ -43,15 +43,10 @@ struct JoinedSources {
             else { return false }
             return definition.tokens.indices.contains { limits($0, definition) }
         }
-        return [0..<select, start..<clause.end].joined().first { limits($0, self.sql) }
+        return [0..<select, clause.start..<clause.end].joined().first { limits($0, self.sql) }
     }
 
     private func table(of source: FromClause.Source, in sql: SQLText) -> Schema.Table? {
         sql.name(source.tokens.upperBound - 1).flatMap(self.catalog.schema.table)
-    }
-
-    private static func from(in sql: SQLText, after start: Int, depth: Int) -> (start: Int, clause: FromClause)? {
-        sql.first(from: start, depth: depth) { sql.isWord($0, "FROM") && !sql.isWord($0 - 1, "DISTINCT") }
-            .map { ($0, FromClause(sql, at: $0)) }
     }
 }

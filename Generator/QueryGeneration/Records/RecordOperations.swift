@@ -30,8 +30,6 @@ struct RecordOperations {
     let overridesConflicts: Bool
     private(set) var insertRunsTriggers = false
     private(set) var updateRunsTriggers = false
-    /// A name for the rowid, or `nil` if the table has none.
-    let rowID: String?
     /// The functions that find a row by a key.
     private(set) var finders: [QueryFunction] = []
     /// The statements that write, as far as the release check needs them.
@@ -42,6 +40,7 @@ struct RecordOperations {
     private let catalog: Catalog
 
     var name: String { ColumnExpansion.quoted(self.table.name) }
+    var rowID: String? { self.catalog.schema.nameOfRowID(in: self.table) }
     var nameOfInsert: String { "insert" + SwiftName.type(self.noun) }
 
     init(_ line: RecordLine, in catalog: Catalog, _ tables: TableRows) throws(Mistake) {
@@ -73,9 +72,6 @@ struct RecordOperations {
             catalog.database.definition(named: table.name).map { sql in
                 sql.tokens.indices.contains { sql.isWord($0, "ON") && sql.isWord($0 + 1, "CONFLICT") }
             } ?? false
-        self.rowID =
-            table.isWithoutRowID
-            ? nil : ["rowid", "_rowid_", "oid"].first { catalog.schema.column(table.name, $0) == nil }
     }
 
     /// - Parameter properties: The properties of the table's struct.
