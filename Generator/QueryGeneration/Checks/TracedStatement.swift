@@ -45,18 +45,14 @@ struct TracedStatement {
     /// Records which results of RETURNING are columns. The bytecode takes them from the values that it has written.
     private func traceReturnedColumns(_ database: Database) {
         let sql: SQLText = self.expanded
-        guard let start = sql.first(from: 0, depth: 0, where: { sql.isWord($0, "RETURNING") }),
-            let table = ColumnExpansion(sql: sql, schema: self.schema, database: database).target()?.table,
+        guard let table = ColumnExpansion(sql: sql, schema: self.schema, database: database).target()?.table,
             !table.isView, !table.isVirtual
         else { return }
-        let items: [Range<Int>] = (start + 1..<sql.count).split { sql.depths[$0] == 0 && sql.isSymbol($0, ",") }
-        for (result, item) in zip(self.flow.results.indices, items) {
-            let name: Int = item.lowerBound + (sql.isSymbol(item.lowerBound + 1, ".") ? 2 : 0)
-            guard name + 1 == item.upperBound || sql.isWord(name + 1, "AS"), sql.tokens[name].kind != .string,
-                let index = sql.name(name).flatMap({ self.schema.index(of: $0, in: table) }),
-                self.schema.columns[index].isStored
-            else { continue }
-            self.flow.results[result] = Value(
+        for item in ReturnedColumns(sql).items where item.position < self.flow.results.count {
+            guard let index = self.schema.index(of: item.name, in: table), self.schema.columns[index].isStored else {
+                continue
+            }
+            self.flow.results[item.position] = Value(
                 classes: self.schema.field(index).classes, sources: Sources([.column(index)]))
         }
     }

@@ -18,7 +18,7 @@ struct FunctionInference {
         let expansion = ColumnExpansion(sql: query.sql, schema: self.schema, database: self.database)
         let complete: [ColumnExpansion.Edit] = try expansion.edits()
         let reduced: [ColumnExpansion.Edit]? = try expansion.editsWithoutIgnored()
-        let edits: [ColumnExpansion.Edit] = reduced ?? complete
+        let edits = ReturnedColumns.protect(reduced ?? complete, of: expansion)
         if reduced != nil {
             do throws(SQLError) {
                 _ = try self.database.prepare(SQLRewriter(query, numbers, edits: edits, names: quoted).plainText)
