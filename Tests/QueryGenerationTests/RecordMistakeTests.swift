@@ -53,6 +53,7 @@ import Testing
         (join("rule", rules + " AND rule.id IN (SELECT id FROM rule\nLIMIT 2)"), "5:1", "this LIMIT could cut"),
         (join("rule", rules + " AND rule.id IN\nfew"), "5:1", "a LIMIT in this view could cut"),
         (join("rule", rules + "\nGROUP BY flag.id"), "5:1", "only one child of each group"),
+        (join("rule", "count(*) AS total, \(rules) ORDER BY flag.id"), "4:1", "an aggregate leaves only one row"),
         (join("line", rules.replacing("rule", with: "line") + " CROSS JOIN rule"), "2:14", "could repeat it"),
         ("-- record: flag, line", "1:18", "line has no primary key"),
         (join("rules", rules), "2:14", "needs one sqlc.embed(rules) for these children; did you mean rule?"),
@@ -80,6 +81,7 @@ import Testing
         "-- record: the newest flags\n-- name: a :exec\n-- children: are deleted too\n-- scan: ok\nDELETE FROM flag",
         json("id"), json("hex(salt)"), json("flag + 1"), join("line", rules.replacing("rule", with: "line")),
         join("rule", rules.replacing("FROM flag", with: "FROM (SELECT * FROM flag ORDER BY id LIMIT 2) AS flag")),
+        join("rule", "(SELECT count(*) FROM line) AS total, \(rules)"),
     ])
     func otherFilesGetNoErrorAndNoRecord(sql: String) {
         let generation = self.generate(sql)

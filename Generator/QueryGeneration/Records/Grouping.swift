@@ -33,6 +33,10 @@ struct Grouping: Sendable {
             diagnostics.finding(
                 .children, in: query, sql.offset(group),
                 "this GROUP BY leaves only one child of each group; remove it, and compute aggregates in a subquery")
+        } else if Self.hasAggregate(sql, in: catalog.database) {
+            diagnostics.finding(
+                .children, in: query, sql.offset(0),
+                "an aggregate leaves only one row of this join, and so at most one child; compute it in a subquery")
         }
         var grouping = Grouping()
         let (columns, sources) = (function.columns, JoinedSources(sql, in: catalog))
@@ -110,6 +114,14 @@ struct Grouping: Sendable {
         grouping.constants = columns.indices.filter { !known.contains($0) && !function.columns[$0].isChild }
         grouping.kinds.sort { $0.columns.lowerBound < $1.columns.lowerBound }
         function.grouping = grouping
+    }
+
+    /// Asks SQLite, which accepts HAVING without GROUP BY only if the query has an aggregate.
+    private static func hasAggregate(_ sql: SQLText, in database: Database) -> Bool {
+        let end = sql.first(from: 0, depth: 0) { sql.isWord($0, in: ["HAVING", "WINDOW", "ORDER"]) } ?? sql.count
+        if sql.isWord(end, "HAVING") { return true }
+        let rest = end < sql.count ? sql.text(end..<sql.count) : ""
+        return (try? database.prepare(sql.text(0..<end) + " HAVING 1 " + rest)) != nil
     }
 
     /// Writes the declaration of a `DqliteGrouping`.
