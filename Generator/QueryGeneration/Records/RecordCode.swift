@@ -179,14 +179,14 @@ struct RecordCode {
             "upsert", ["_ record: \(self.record.type)"], result: nil, documentation, inBatch: inBatch, &file
         ) {
             file in
-            file.line("var values = DqliteAssignments()")
+            let table = self.free("table")
+            file.line("var values = DqliteBindings()")
             for field in self.record.fields {
-                let label = self.record.key.contains(field.column) ? "key: " : ""
-                file.line(
-                    "values.set(\(label)\(SwiftFile.quoted(field.sql)), to: \(self.property(field, of: "record")))")
+                file.line("values.append(\(self.property(field, of: "record")))")
+                guard self.record.key.contains(field.column) else { continue }
+                file.line("\(table).checkKey(\(SwiftFile.quoted(field.sql)), endOf: &values)")
             }
-            file.call(
-                "let query = \(self.free("table")).insert(", "values, followedBy: ", self.record.upsertClause, ")")
+            file.call("let query = \(table).write(", "values, sql: ", self.record.upsert, ")")
             file.line(
                 inBatch
                     ? "return self.add(query, \(self.place)).map { _ in () }"
@@ -203,10 +203,11 @@ struct RecordCode {
             file in
             let table = self.free("table")
             self.writeKey("key", &file) { self.property($0, of: "record") }
+            file.call("let query = \(table).write(", "key, sql: ", self.record.delete, ")")
             file.line(
                 inBatch
-                    ? "return self.add(\(table).delete(key), requiringChanges: 1, \(self.place)).map { _ in () }"
-                    : "try await \(table).delete(key, in: self, \(self.options))")
+                    ? "return self.add(query, requiringChanges: 1, \(self.place)).map { _ in () }"
+                    : "try await \(table).delete(query, in: self, \(self.options))")
         }
     }
 }

@@ -65,7 +65,7 @@ struct RecordOperations {
         self.key = key
         self.type = tables.typeName(of: table)
         self.noun = tables.noun(of: table)
-        // In RETURNING, SQLite 3.40 turns the integers of each bare column into REAL if the table's first one is REAL.
+        // `ReturnedColumns.protect` explains the plus sign.
         self.columns = catalog.schema.visibleColumns(of: table).map { "+" + ColumnExpansion.quoted($0.name) }
             .joined(separator: ", ")
         self.overridesConflicts =
@@ -119,8 +119,18 @@ struct RecordOperations {
         self.table.rowIDColumn.map { self.catalog.schema.columns[$0].name } == field.column.name
     }
 
+    /// The statement of `upsert`, which binds all fields.
+    var upsert: String {
+        let (columns, values) = (self.fields.map(\.sql), self.fields.map { _ in "?" })
+        return "INSERT\(self.overridesConflicts ? " OR ABORT" : "") INTO \(self.name) "
+            + "(\(columns.joined(separator: ", "))) VALUES (\(values.joined(separator: ", ")))\(self.upsertClause)"
+    }
+
+    /// The statement of `delete`, which binds the key.
+    var delete: String { "DELETE FROM \(self.name) WHERE \(self.key.condition())" }
+
     /// The clause that turns an INSERT of all fields into an upsert by the primary key.
-    var upsertClause: String {
+    private var upsertClause: String {
         let target = self.key.columns.map { ColumnExpansion.quoted($0.name) }.joined(separator: ", ")
         let others = self.fields.filter { !self.key.contains($0.column) }.map { "\($0.sql) = excluded.\($0.sql)" }
         return " ON CONFLICT (\(target)) DO "

@@ -20,18 +20,20 @@ public struct DqliteAssignments: Sendable {
         self.bindings.append(value)
     }
 
-    /// Adds a column of the primary key. SQLite allows NULL there, but no statement would find that row again.
-    public mutating func set(key column: String, to value: some DqliteEncodable) {
-        self.set(column, to: value)
-        if case .null? = self.bindings.values.last { self.bindings.note("the key \(column) of the record is NULL") }
-    }
-
     /// Adds a column if its stored value would change.
     public mutating func set<Value: DqliteEncodable>(_ column: String, from old: Value, to new: Value) {
         var both = DqliteBindings()
         both.append(old)
         both.append(new)
         if both.problem != nil || !both.values[0].isIdentical(to: both.values[1]) { self.set(column, to: new) }
+    }
+
+    /// Appends the names of the columns to some SQL.
+    func appendColumns(to sql: inout String, separator: String) {
+        for index in self.columns.indices {
+            if index > 0 { sql += separator }
+            sql += self.columns[index]
+        }
     }
 
     /// Returns the value of an argument, or `nil` if the caller has omitted it.

@@ -108,7 +108,7 @@ public struct DqliteGrouping<Parent: DqliteRecord>: Sendable {
         if isNew { parents.append(try Parent(from: &decoder)) }
         for kind in keys.kinds.indices where keys.isNewChild(in: row, kind: kind) && !isNew {
             let columns = keys.kinds[kind].columns
-            while decoder.cells.column < columns.lowerBound { _ = decoder.cells.nextContent() }
+            decoder.cells.skip(to: columns.lowerBound)
             if !decoder.skipNulls(columns.count) { try self.appenders[kind].append(&parents[index], &decoder) }
         }
     }

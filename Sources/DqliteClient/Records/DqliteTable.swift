@@ -25,7 +25,7 @@ public struct DqliteTable<Record: DqliteRecord>: Sendable {
 
     /// Inserts a row, and returns it. This is for a table whose INSERT runs no trigger.
     public func insert(_ values: DqliteAssignments) -> DqliteQuery {
-        self.insert(values, followedBy: " RETURNING " + self.columns)
+        self.insert(values, returnsRow: true)
     }
 
     /// Inserts a row, and reads it again, because RETURNING lacks the changes of triggers.
@@ -34,20 +34,23 @@ public struct DqliteTable<Record: DqliteRecord>: Sendable {
     public func insert(
         _ values: DqliteAssignments, finding row: DqliteQuery, in batch: inout DqliteBatch, file: String, line: Int
     ) -> DqliteBatchStatement<Record> {
-        batch.add(self.insert(values, followedBy: ""), requiringChanges: 1, file: file, line: line)
+        batch.add(self.insert(values, returnsRow: false), requiringChanges: 1, file: file, line: line)
         return batch.add(self.select(row.sql, row.bindings), file: file, line: line).map { try $0.record() }
     }
 
-    /// Returns an INSERT with a clause at its end, such as that of an upsert.
-    public func insert(_ values: DqliteAssignments, followedBy clause: String) -> DqliteQuery {
-        var sql = "INSERT\(self.conflict) INTO \(self.name) "
+    private func insert(_ values: DqliteAssignments, returnsRow: Bool) -> DqliteQuery {
+        var sql = self.begin("INSERT", " INTO ")
         if values.columns.isEmpty {
-            sql += "DEFAULT VALUES"
+            sql += " DEFAULT VALUES"
         } else {
-            let others = String(repeating: ", ?", count: values.columns.count - 1)
-            sql += "(\(values.columns.joined(separator: ", "))) VALUES (?\(others))"
+            sql += " ("
+            values.appendColumns(to: &sql, separator: ", ")
+            sql += ") VALUES (?"
+            sql += String(repeating: ", ?", count: values.columns.count - 1)
+            sql += ")"
         }
-        return self.query(sql + clause, values.bindings, isReadOnly: false)
+        if returnsRow { self.appendReturning(to: &sql) }
+        return self.write(values.bindings, sql: sql)
     }
 
     // MARK: Update
@@ -84,12 +87,14 @@ public struct DqliteTable<Record: DqliteRecord>: Sendable {
             var bindings = values.bindings
             bindings.append(contentsOf: key(record), from: "the key")
             if key(new).values.contains(.null) { bindings.note("the new key of the record is NULL") }
-            let list = values.columns.joined(separator: " = ?, ")
-            let sql = "UPDATE\(self.conflict) \(self.name) SET \(list) = ? WHERE \(self.key)"
-            guard runsTriggers else {
-                return try await row(of: self.query(sql + " RETURNING " + self.columns, bindings, isReadOnly: false))
-            }
-            let update = self.query(sql, bindings, isReadOnly: false)
+            var sql = self.begin("UPDATE", " ")
+            sql += " SET "
+            values.appendColumns(to: &sql, separator: " = ?, ")
+            sql += " = ? WHERE "
+            sql += self.key
+            if !runsTriggers { self.appendReturning(to: &sql) }
+            let update = self.write(bindings, sql: sql)
+            guard runsTriggers else { return try await row(of: update) }
             // A trigger can skip the row with RAISE(IGNORE).
             guard try await transaction.execute(update, options: .defaults, file: file, line: line).changes == 1 else {
                 throw self.missingRow(update, file, line)
@@ -98,21 +103,44 @@ public struct DqliteTable<Record: DqliteRecord>: Sendable {
         }
     }
 
-    // MARK: Delete
+    // MARK: Upsert and delete
 
-    /// Returns the DELETE of the row with a primary key.
-    public func delete(_ key: DqliteBindings) -> DqliteQuery {
-        self.query("DELETE FROM \(self.name) WHERE \(self.key)", key, isReadOnly: false)
+    /// Returns a statement that writes, and whose SQL the generator has checked.
+    public func write(_ values: DqliteBindings, sql: String) -> DqliteQuery {
+        self.query(sql, values, isReadOnly: false)
     }
 
-    /// Deletes the row with a primary key, and throws if there is none.
+    /// Refuses NULL as the last value, which belongs to the primary key. SQLite can allow NULL there, but no statement
+    /// would find that row again.
+    public func checkKey(_ column: String, endOf values: inout DqliteBindings) {
+        if case .null? = values.values.last { values.note("the key \(column) of the record is NULL") }
+    }
+
+    /// Runs the DELETE of a row, and throws if there is none.
     public func delete(
-        _ key: DqliteBindings, in database: some DqliteQueryable, options: DqliteCallOptions, file: String, line: Int
+        _ query: DqliteQuery, in database: some DqliteQueryable, options: DqliteCallOptions, file: String, line: Int
     ) async throws {
-        let query = self.delete(key)
         if try await database.execute(query, options: options, file: file, line: line).changes == 0 {
             throw self.missingRow(query, file, line)
         }
+    }
+
+    // MARK: SQL
+
+    /// Returns the start of a statement up to the table's name, with room for the rest.
+    private func begin(_ verb: String, _ link: String) -> String {
+        var sql = ""
+        sql.reserveCapacity(3 * self.columns.utf8.count + self.key.utf8.count + self.name.utf8.count + 64)
+        sql += verb
+        sql += self.conflict
+        sql += link
+        sql += self.name
+        return sql
+    }
+
+    private func appendReturning(to sql: inout String) {
+        sql += " RETURNING "
+        sql += self.columns
     }
 
     private func select(_ condition: String, _ bindings: DqliteBindings) -> DqliteQuery {

@@ -60,7 +60,7 @@ struct RowKeys: Sendable {
     private mutating func read(_ columns: [Int], of row: DqliteRow) {
         var cells = RowWalker(row)
         for column in columns {
-            while cells.column < column { _ = cells.nextContent() }
+            cells.skip(to: column)
             switch cells.nextContent() {
             case .null: self.append(0, 0)
             case .integer(let value): self.append(1, UInt64(bitPattern: value))

@@ -69,6 +69,8 @@ public struct DqliteRowDecoder {
 
     /// Skips the next `count` columns and returns `true` if all are NULL, as for the missing row of an outer join.
     public mutating func skipNulls(_ count: Int) -> Bool {
+        // Most rows have a value in the first column, and need no cell to show that.
+        if count > 0, self.cells.column < self.cells.columnCount, !self.cells.nextIsNull() { return false }
         var rest: DqliteRowDecoder = self
         for _ in 0..<count where rest.nextCell()?.dataType != .null { return false }
         self = rest

@@ -52,6 +52,34 @@ struct RowWalker {
         return DqliteCell.Content(CellRow(at: start + self.row.offset).value(in: self.column), in: start)
     }
 
+    mutating func nextIsNull() -> Bool {
+        let (column, offset) = (self.column, self.offset)
+        defer { (self.column, self.offset) = (column, offset) }
+        if case .null = self.nextContent() { return true }
+        return false
+    }
+
+    /// Moves forward to a column, without decoding the values before it if their sizes are known.
+    mutating func skip(to column: Int) {
+        guard column > self.column else { return }
+        switch self.encoding {
+        case nil: self.column = column
+        case .dqlite?: while self.column < column { _ = self.nextContent() }
+        case .protobuf?:
+            var reader = ProtobufReader(
+                UnsafeRawBufferPointer(rebasing: self.bytes[self.offset...]), message: "RowsResponse")
+            do throws(WireError) {
+                while self.column < column, let key = try reader.nextKey() {
+                    try reader.skip(key)
+                    if key == RowsResponse.ProtobufKey.values { self.column &+= 1 }
+                }
+            } catch {
+                preconditionFailure("the row was validated when it arrived: \(error)")
+            }
+            self.offset += reader.offset
+        }
+    }
+
     /// Returns the contents of all cells that are left.
     mutating func remainingContents() -> [DqliteCell.Content] {
         let remaining = self.columnCount - self.column

@@ -5,7 +5,7 @@ extension DqliteQuery {
     /// statement runs (rule 81). One pass over the SQL finds all of this.
     func checkValueCount() throws(DqliteError) {
         // A build has counted the values of a generated function. For a single statement, the node counts them again.
-        if self.sendsSQLUnchanged, !self.sql.utf8.contains(UInt8(ascii: ";")) { return }
+        if self.sendsSQLUnchanged, !SQLText.withBytes(of: self.sql, { $0.contains(UInt8(ascii: ";")) }) { return }
         let lone: LoneParameters? = self.mayHaveTextAsSQL ? LoneParameters(in: self.sql) : nil
         let (needed, given): (Int, Int) = (lone?.valueCount ?? SQLText.valueCount(of: self.sql), self.bindings.count)
         if needed == given, let error = lone?.error(for: self.bindings) { throw error }

@@ -108,6 +108,8 @@ final class Statement {
     private var largeRuns = 0
     /// The positions of the bound parameters that the request marks as dates, counted from 1.
     private(set) var boundDates: [Int] = []
+    /// The values of the row that was measured last, so that encoding it need not ask SQLite for them again.
+    private(set) var measuredValues = UnsafeMutableBufferPointer<OpaquePointer?>(start: nil, count: 0)
     private var fixedRecompilations: Int32?
     private var ignoredRecompilations: Int32 = 0
     /// The schema after the last run on the pool, and the one for which the instructions were examined, if the
@@ -124,7 +126,10 @@ final class Statement {
         self.columnCount = Int(sqlite3_column_count(handle))
     }
 
-    deinit { sqlite3_finalize(self.handle) }
+    deinit {
+        sqlite3_finalize(self.handle)
+        self.measuredValues.deallocate()
+    }
 
     /// How often SQLite has compiled the statement again, except in ``ignoringRecompilation(_:)``.
     var recompilations: Int32 { self.fixedRecompilations ?? self.allRecompilations &- self.ignoredRecompilations }
@@ -558,6 +563,15 @@ final class Statement {
     /// column in each call. They need no lock, because only one thread uses the connection.
     func value(_ column: Int) -> OpaquePointer? {
         sqlite3_column_value(self.handle, Int32(truncatingIfNeeded: column))
+    }
+
+    /// Returns ``measuredValues``, with room for each column.
+    func roomForValues() -> UnsafeMutableBufferPointer<OpaquePointer?> {
+        if self.measuredValues.count < self.columnCount {
+            self.measuredValues.deallocate()
+            self.measuredValues = .allocate(capacity: self.columnCount)
+        }
+        return self.measuredValues
     }
 
     /// Returns the bytes of a TEXT value, or `nil` if SQLite runs out of memory while it converts the value to UTF-8.

@@ -40,8 +40,10 @@ extension Statement {
     /// Returns the size in bytes of the current row in the encoding of `Encoder`.
     func rowSize<Encoder: RowsEncoder>(in _: Encoder.Type) -> RowSize {
         var size = Encoder.rowSize(columnCount: self.columnCount)
+        let values = self.roomForValues()
         for column in 0..<self.columnCount {
             let value = self.value(column)
+            values.initializeElement(at: column, to: value)
             switch sqlite3_value_type(value) {
             case SQLITE_INTEGER:
                 let integer = sqlite3_value_int64(value)
@@ -69,12 +71,13 @@ extension Statement {
         return .size(size)
     }
 
-    /// Encodes the current row. Call ``rowSize(in:)`` first, and provide at least that much memory.
+    /// Encodes the current row. Call ``rowSize(in:)`` for it first, and provide at least that much memory.
     func encodeRow(with encoder: inout some RowsEncoder) {
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
+        let values = self.measuredValues
         encoder.beginRow()
         for column in 0..<self.columnCount {
-            let value = self.value(column)
+            let value = values[column]
             switch sqlite3_value_type(value) {
             case SQLITE_INTEGER:
                 let integer = sqlite3_value_int64(value)

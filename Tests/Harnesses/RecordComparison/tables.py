@@ -40,14 +40,15 @@ DECIMALS = ["0", "59.97", "-0.01", "12345678901234.56"]
 
 ROWID_KINDS = [Kind("INTEGER", "INTEGER", "Int", ROWIDS), Kind("INTEGER", "INTEGER", "Number", ROWIDS, form="")]
 TEXT = Kind("TEXT", "TEXT", "String", TEXTS)
-REAL = Kind("REAL", "REAL", "Double", REALS)
+# After sorting, SQLite 3.40 returns the whole numbers of a generated REAL column as integers.
+REAL = Kind("REAL", "REAL", "Double", REALS, lambda value: float(value or 0))
 KINDS = [
     *[TEXT] * 4,
     *[REAL] * 2,
     *[Kind("INT", "INT", "Int", INTEGERS)] * 2,
     Kind("BIGINT", None, "Int", INTEGERS),
     Kind("BOOLEAN", None, "Bool", [0, 1]),
-    Kind("DOUBLE", None, "Double", REALS),
+    Kind("DOUBLE", None, "Double", REALS, REAL.meaning),
     Kind("NUMERIC", None, "Double", REALS, lambda value: float(value or 0)),
     Kind("DECIMAL(10, 2)", None, "Double", REALS, lambda value: float(value or 0)),
     Kind("VARCHAR(9)", None, "String", TEXTS),
@@ -148,7 +149,9 @@ class Table:
                 column.default = None if self.is_rowid(column) else chance.choice(column.kind.samples)
         if chance.random() < 0.4:
             source = chance.choice([column for column in self.columns if not column.is_ignored])
-            self.add_column([source.kind]).source = source
+            # A generated column with such a type becomes a DqliteValue.
+            if source.kind.declared not in ("DATE", "DATETIME", "TIMESTAMP", "UUID"):
+                self.add_column([source.kind]).source = source
         chance.shuffle(self.columns)
         if chance.random() < 0.5:
             self.columns.sort(key=lambda column: column.kind.declared != "REAL")
