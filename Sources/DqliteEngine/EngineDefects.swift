@@ -53,6 +53,18 @@
         package static let proofOutlivesTransaction = EngineDefects(rawValue: 4_194_304)
         /// Moves a deferred transaction to the newest snapshot without checking its last query.
         package static let skipsRecordedQuery = EngineDefects(rawValue: 8_388_608)
+        /// Lets the rows of a direct statement pass no gate.
+        package static let directSkipsGate = EngineDefects(rawValue: 1 << 24)
+        /// Does not record what the early response to a direct statement has shown.
+        package static let directForgetsEarlyResponse = EngineDefects(rawValue: 1 << 25)
+        /// Runs a direct statement although the overlay of its transaction was discarded.
+        package static let directIgnoresLostOverlay = EngineDefects(rawValue: 1 << 26)
+        /// Runs a direct statement although an error has ended its transaction.
+        package static let directIgnoresRollback = EngineDefects(rawValue: 1 << 27)
+        /// Lets no interrupt reach a direct statement.
+        package static let directMissesInterrupt = EngineDefects(rawValue: 1 << 28)
+        /// Gives up the connection after a direct statement, although its transaction still uses it.
+        package static let directReturnsConnection = EngineDefects(rawValue: 1 << 29)
     }
 
     /// The write connection that all sessions share if ``EngineDefects/sharesWriter`` is set.

@@ -159,7 +159,9 @@ extension Responder {
         self.shownEarly = self.runner.overlay?.seen.transaction
         self.owesProof = true
         #if PlantedDefects
-            if self.runner.has(.confirmsEarlyResponses) { self.shownEarly = nil }
+            if self.runner.has(.confirmsEarlyResponses) || self.runner.directHas(.directForgetsEarlyResponse) {
+                self.shownEarly = nil
+            }
         #endif
         return true
     }
@@ -228,6 +230,7 @@ extension Responder {
                 if overlay.trustsSnapshot { execution.gate.transaction = execution.effects.commits?.last }
             }
             if self.runner.has(.respondsBeforeCommit) || execution.gate.isOpen { execution.gate.transaction = nil }
+            if self.runner.directHas(.directSkipsGate) { execution.gate.transaction = execution.effects.commits?.last }
             if execution.gate.isOpen { execution.gate.needsProof = false }
         }
     }

@@ -36,7 +36,7 @@ extension StatementRunner {
     }
 
     /// Whether the session's connection on the overlay is set up like that of any other such session.
-    private var sharesWriters: Bool { !self.isStateless && self.mode != .readOnly }
+    var sharesWriters: Bool { !self.isStateless && self.mode != .readOnly }
 
     /// Returns the session's connection on the overlay, or takes a spare one. Returns `nil` if there is none.
     func findWriter() -> Writer? {
@@ -48,7 +48,7 @@ extension StatementRunner {
         return self.overlay
     }
 
-    private func own(_ writer: Writer) {
+    func own(_ writer: Writer) {
         writer.connection.progress.stopFlag = self.stopFlag
         sqlite3_set_last_insert_rowid(writer.connection.handle, self.lastInsertRowID)
         writer.connection.counts = self.counts
@@ -183,7 +183,7 @@ extension StatementRunner {
 
     /// Gives up the overlay connection and everything that belongs to it.
     ///
-    /// - Parameter reusing: Whether another session may get the connection. No operation may be running then.
+    /// - Parameter reusing: Whether another session may get the connection. No statement may be running then.
     func dropOverlay(reusing: Bool = false) {
         guard let writer = self.overlay else { return }
         let connection = writer.connection

@@ -35,6 +35,7 @@ extension StatementRunner {
         execution.run.statement = nil
         self.returnReader()
         self.releaseWriteLockUnlessWriting()
+        if !response.isError { self.handOverWriter() }
         if case .lost(let loss) = result, execution.run.view == .overlay { self.loseOverlay(loss) }
         self.checkOverlay()
         return response

@@ -67,6 +67,7 @@ extension StatementRunner {
                 execution.stage = .ready
             case .awaitsWriteLock:
                 self.holdsWriteLock = true
+                self.takeOverWriter()
                 execution.stage = .writeLock
             case .ready:
                 if let place = placement.place(from: thread) { return .moves(place) }
@@ -178,6 +179,12 @@ extension StatementRunner {
                 valueSize: max(execution.size, self.prepared?.sql.count ?? 0), patternCount: statement.patternCount)
             _ = connection.takeFailedRead()
         }
+        #if PlantedDefects
+            if self.directHas(.directMissesInterrupt) {
+                self.stopFlag.attach(nil)
+                connection.progress.stopFlag = StopFlag()
+            }
+        #endif
         connection.limitValues(of: statement)
         connection.progress.begin(isBrief: false, isContinued: execution.run.stream.hasStepped)
     }

@@ -120,6 +120,12 @@ final class StatementRunner: @unchecked Sendable {
     /// Throws if the request belongs to a transaction that has ended.
     func checkTransaction() throws(EngineError) {
         guard self.running.context.requiresTransaction, !self.isInTransaction else { return }
+        #if PlantedDefects
+            if self.directHas(.directIgnoresRollback) || self.directHas(.directIgnoresLostOverlay) {
+                self.transactionEnd = .asRequested
+                return
+            }
+        #endif
         // The error below already tells the client about the rollback.
         _ = self.transactionEnd.report()
         let reason = self.transactionEnd.cause.map { ": \($0.message)" } ?? ""
@@ -295,5 +301,8 @@ final class StatementRunner: @unchecked Sendable {
 #if PlantedDefects
     extension StatementRunner {
         func has(_ defect: EngineDefects) -> Bool { self.configuration.defects.contains(defect) }
+
+        /// Returns `true` if the current statement may be direct (rule 96), and the engine has a defect.
+        func directHas(_ defect: EngineDefects) -> Bool { self.running.context.lendsThread && self.has(defect) }
     }
 #endif
