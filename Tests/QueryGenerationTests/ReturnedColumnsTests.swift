@@ -15,7 +15,7 @@ import Testing
 
     @Test(
         arguments: ["INSERT INTO t (price, total) VALUES (:price, :total)", "UPDATE t SET price = 1", "DELETE FROM t"],
-        ["total", "t.total", "(total)", "total AS sum", "total sum"])
+        ["total", "t.total", "(total)", "total AS sum", "total sum", "total COLLATE BINARY AS sum"])
     func integerKeepsItsTypeAfterARealColumn(statement: String, item: String) {
         let code = self.code("price REAL NOT NULL, total INTEGER NOT NULL", "\(statement) RETURNING \(item)")
         #expect(code.contains("RETURNING +\(item)"))
@@ -24,8 +24,16 @@ import Testing
 
     @Test func starStillReturnsTheTablesStruct() {
         let code = self.code("price REAL NOT NULL, `order` INTEGER NOT NULL", "DELETE FROM t RETURNING *")
-        #expect(code.contains("RETURNING +price AS price, +`order` AS `order`"))
+        #expect(code.contains("RETURNING price, +`order` AS `order`"))
         #expect(code.contains("<TRecord>") && code.contains("var order: Int"), "\(code)")
+    }
+
+    /// Only some builds of SQLite accept these clauses, so this needs no database.
+    @Test func listEndsBeforeOrderAndLimit() {
+        for end in ["LIMIT 1", "ORDER BY price, total DESC, id LIMIT 1"] {
+            let returned = ReturnedColumns(SQLText("DELETE FROM t RETURNING id, total \(end)"))
+            #expect(returned.items.map(\.name) == ["id", "total"])
+        }
     }
 
     @Test func otherStatementsStayUnchanged() {
