@@ -2842,6 +2842,51 @@ void   dqlite__node_report__free_unpacked
   assert(message->base.descriptor == &dqlite__node_report__descriptor);
   protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
 }
+void   dqlite__work_report__init
+                     (Dqlite__WorkReport         *message)
+{
+  static const Dqlite__WorkReport init_value = DQLITE__WORK_REPORT__INIT;
+  *message = init_value;
+}
+size_t dqlite__work_report__get_packed_size
+                     (const Dqlite__WorkReport *message)
+{
+  assert(message->base.descriptor == &dqlite__work_report__descriptor);
+  return protobuf_c_message_get_packed_size ((const ProtobufCMessage*)(message));
+}
+size_t dqlite__work_report__pack
+                     (const Dqlite__WorkReport *message,
+                      uint8_t       *out)
+{
+  assert(message->base.descriptor == &dqlite__work_report__descriptor);
+  return protobuf_c_message_pack ((const ProtobufCMessage*)message, out);
+}
+size_t dqlite__work_report__pack_to_buffer
+                     (const Dqlite__WorkReport *message,
+                      ProtobufCBuffer *buffer)
+{
+  assert(message->base.descriptor == &dqlite__work_report__descriptor);
+  return protobuf_c_message_pack_to_buffer ((const ProtobufCMessage*)message, buffer);
+}
+Dqlite__WorkReport *
+       dqlite__work_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data)
+{
+  return (Dqlite__WorkReport *)
+     protobuf_c_message_unpack (&dqlite__work_report__descriptor,
+                                allocator, len, data);
+}
+void   dqlite__work_report__free_unpacked
+                     (Dqlite__WorkReport *message,
+                      ProtobufCAllocator *allocator)
+{
+  if(!message)
+    return;
+  assert(message->base.descriptor == &dqlite__work_report__descriptor);
+  protobuf_c_message_free_unpacked ((ProtobufCMessage*)message, allocator);
+}
 void   dqlite__leader_setting__init
                      (Dqlite__LeaderSetting         *message)
 {
@@ -4936,9 +4981,29 @@ const ProtobufCMessageDescriptor dqlite__cluster_request__descriptor =
   (ProtobufCMessageInit) dqlite__cluster_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-#define dqlite__status_request__field_descriptors NULL
-#define dqlite__status_request__field_indices_by_name NULL
-#define dqlite__status_request__number_ranges NULL
+static const ProtobufCFieldDescriptor dqlite__status_request__field_descriptors[1] =
+{
+  {
+    "brief",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__StatusRequest, brief),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__status_request__field_indices_by_name[] = {
+  0,   /* field[0] = brief */
+};
+static const ProtobufCIntRange dqlite__status_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
 const ProtobufCMessageDescriptor dqlite__status_request__descriptor =
 {
   PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
@@ -4947,10 +5012,10 @@ const ProtobufCMessageDescriptor dqlite__status_request__descriptor =
   "Dqlite__StatusRequest",
   "dqlite",
   sizeof(Dqlite__StatusRequest),
-  0,
+  1,
   dqlite__status_request__field_descriptors,
   dqlite__status_request__field_indices_by_name,
-  0,  dqlite__status_request__number_ranges,
+  1,  dqlite__status_request__number_ranges,
   (ProtobufCMessageInit) dqlite__status_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -7049,7 +7114,7 @@ const ProtobufCMessageDescriptor dqlite__session_report__descriptor =
   (ProtobufCMessageInit) dqlite__session_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[36] =
+static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[40] =
 {
   {
     "server_id",
@@ -7483,6 +7548,54 @@ static const ProtobufCFieldDescriptor dqlite__node_report__field_descriptors[36]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "joining",
+    46,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, joining),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "work",
+    47,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Dqlite__NodeReport, n_work),
+    offsetof(Dqlite__NodeReport, work),
+    &dqlite__work_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "commits",
+    48,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, commits),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "commit_nanoseconds",
+    49,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__NodeReport, commit_nanoseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned dqlite__node_report__field_indices_by_name[] = {
   34,   /* field[34] = access_settings */
@@ -7495,6 +7608,8 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   2,   /* field[2] = cluster_number */
   3,   /* field[3] = cluster_version */
   8,   /* field[8] = commit_index */
+  39,   /* field[39] = commit_nanoseconds */
+  38,   /* field[38] = commits */
   24,   /* field[24] = continuous_backup */
   15,   /* field[15] = databases */
   25,   /* field[25] = definitions */
@@ -7502,6 +7617,7 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   13,   /* field[13] = disk_size */
   17,   /* field[17] = failure_domain */
   32,   /* field[32] = foreign_nodes */
+  36,   /* field[36] = joining */
   6,   /* field[6] = leader_id */
   30,   /* field[30] = leader_settings */
   14,   /* field[14] = log_size */
@@ -7521,13 +7637,14 @@ static const unsigned dqlite__node_report__field_indices_by_name[] = {
   29,   /* field[29] = waiting */
   28,   /* field[28] = warnings */
   18,   /* field[18] = weight */
+  37,   /* field[37] = work */
 };
 static const ProtobufCIntRange dqlite__node_report__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 30, 25 },
   { 40, 30 },
-  { 0, 36 }
+  { 0, 40 }
 };
 const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
 {
@@ -7537,11 +7654,101 @@ const ProtobufCMessageDescriptor dqlite__node_report__descriptor =
   "Dqlite__NodeReport",
   "dqlite",
   sizeof(Dqlite__NodeReport),
-  36,
+  40,
   dqlite__node_report__field_descriptors,
   dqlite__node_report__field_indices_by_name,
   3,  dqlite__node_report__number_ranges,
   (ProtobufCMessageInit) dqlite__node_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor dqlite__work_report__field_descriptors[5] =
+{
+  {
+    "kind",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_ENUM,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WorkReport, kind),
+    &dqlite__work_kind__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "database",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_STRING,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WorkReport, database),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "done",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WorkReport, done),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "total",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WorkReport, total),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "age_ms",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Dqlite__WorkReport, age_ms),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned dqlite__work_report__field_indices_by_name[] = {
+  4,   /* field[4] = age_ms */
+  1,   /* field[1] = database */
+  2,   /* field[2] = done */
+  0,   /* field[0] = kind */
+  3,   /* field[3] = total */
+};
+static const ProtobufCIntRange dqlite__work_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor dqlite__work_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "dqlite.WorkReport",
+  "WorkReport",
+  "Dqlite__WorkReport",
+  "dqlite",
+  sizeof(Dqlite__WorkReport),
+  5,
+  dqlite__work_report__field_descriptors,
+  dqlite__work_report__field_indices_by_name,
+  1,  dqlite__work_report__number_ranges,
+  (ProtobufCMessageInit) dqlite__work_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor dqlite__leader_setting__field_descriptors[2] =
@@ -8865,6 +9072,38 @@ const ProtobufCEnumDescriptor dqlite__problem_kind__descriptor =
   dqlite__problem_kind__enum_values_by_name,
   1,
   dqlite__problem_kind__value_ranges,
+  NULL,NULL,NULL,NULL   /* reserved[1234] */
+};
+static const ProtobufCEnumValue dqlite__work_kind__enum_values_by_number[4] =
+{
+  { "WORK_KIND_UNSPECIFIED", "DQLITE__WORK_KIND__WORK_KIND_UNSPECIFIED", 0 },
+  { "WORK_KIND_SNAPSHOT", "DQLITE__WORK_KIND__WORK_KIND_SNAPSHOT", 1 },
+  { "WORK_KIND_LARGE_WRITE", "DQLITE__WORK_KIND__WORK_KIND_LARGE_WRITE", 2 },
+  { "WORK_KIND_VERIFICATION", "DQLITE__WORK_KIND__WORK_KIND_VERIFICATION", 3 },
+};
+static const ProtobufCIntRange dqlite__work_kind__value_ranges[] = {
+{0, 0},{0, 4}
+};
+static const ProtobufCEnumValueIndex dqlite__work_kind__enum_values_by_name[4] =
+{
+  { "WORK_KIND_LARGE_WRITE", 2 },
+  { "WORK_KIND_SNAPSHOT", 1 },
+  { "WORK_KIND_UNSPECIFIED", 0 },
+  { "WORK_KIND_VERIFICATION", 3 },
+};
+const ProtobufCEnumDescriptor dqlite__work_kind__descriptor =
+{
+  PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
+  "dqlite.WorkKind",
+  "WorkKind",
+  "Dqlite__WorkKind",
+  "dqlite",
+  4,
+  dqlite__work_kind__enum_values_by_number,
+  4,
+  dqlite__work_kind__enum_values_by_name,
+  1,
+  dqlite__work_kind__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
 static const ProtobufCEnumValue dqlite__write_outcome__enum_values_by_number[4] =

@@ -30,6 +30,29 @@ import Testing
         return try #require(survey.status)
     }
 
+    /// Node 2 receives a snapshot, node 3 is a spare that wants to be next, and node 4 is meant to stay a spare.
+    @Test func joiningMembersShowTheirProgress() throws {
+        var survey = ClusterSurvey()
+        for id in 1...4 as ClosedRange<UInt64> {
+            var report = NodeReport()
+            (report.serverID, report.serving, report.joining) = (id, id == 1, id == 2 || id == 3)
+            if id == 1 {
+                report.leaderID = 1
+                report.members = (1...4 as ClosedRange<UInt64>).map {
+                    MemberReport(serverID: $0, address: "db\($0):9001", role: $0 == 1 ? .voter : .spare)
+                }
+            } else if id == 2 {
+                report.work = [WorkReport(kind: .snapshot, done: 100 << 20, total: 300 << 20, ageMilliseconds: 5000)]
+            }
+            survey.answers.append(.init(address: .hostname("db\(id)", port: 9001), report: report))
+        }
+        let status = try #require(survey.status)
+        #expect(status.members.map(\.health) == [.healthy, .joining, .joining, .healthy])
+        #expect(status.members[1].problem == "it has received 100 of 300 MiB, about 10 s left")
+        #expect(status.members[2].problem == "it waits for its turn")
+        #expect(status.needsAttention && !status.summary.contains("three voters"))
+    }
+
     /// Node 2 is restored, and waits for node 3, which the newer configuration of node 1 lacks.
     @Test func awaitedVoterIsAskedEvenIfItIsNoMember() throws {
         var survey = ClusterSurvey()

@@ -145,6 +145,10 @@ struct ClusterSurvey: Sendable {
             }.map(\.address.description)
         }
         status.members = best.report.members.map { self.member($0, best.report) }
+        if status.members.contains(where: { $0.transfer != nil }) {
+            let joining: [String] = self.answers.filter(\.report.joining).map(\.address.description)
+            status.waitingNodes = status.unjoinedNodes.filter(joining.contains)
+        }
         let reports = best.report.members.map { self.answer(of: $0)?.report }
         let differences = DefinitionDifferences(
             of: reports.compactMap { $0 }.filter { !$0.waiting }, best.report.databases)
@@ -242,6 +246,11 @@ struct ClusterSurvey: Sendable {
             member.version = report.programVersion
             member.failureDomain = report.failureDomain
             member.weight = report.weight
+            for work in report.work {
+                if work.kind == .snapshot { member.transfer = WorkMeasure(work) }
+                if work.kind == .verification { member.verification = WorkMeasure(work) }
+                if work.kind == .largeWrite { member.largeWrites[work.database] = WorkMeasure(work) }
+            }
             if !report.sqliteVersion.isEmpty { member.sqliteVersion = report.sqliteVersion }
             if report.diskSize > 0 {
                 member.freeDiskSpace = report.diskFree
@@ -271,7 +280,15 @@ struct ClusterSurvey: Sendable {
             return (.down, self.failures[address] ?? "another node has its address")
         }
         if let own, !own.problem.isEmpty { return (.failing, own.problem) }
-        if view.role == .spare { return nil }
+        if let own, let transfer = own.work.first(where: { $0.kind == .snapshot }).map(WorkMeasure.init) {
+            let step = transfer.done < transfer.total ? "it has received \(transfer)" : "it is installing its data"
+            return (own.members.isEmpty || view.role == .spare ? .joining : .lagging, step)
+        }
+        if view.role == .spare {
+            if view.follows, view.needsSnapshot { return (.joining, "it needs a snapshot") }
+            guard own?.joining == true, best.serving else { return nil }
+            return (.joining, view.follows ? "it is catching up" : "it waits for its turn")
+        }
         if view.follows, view.silence > Self.tolerableSilence {
             let reason = view.connectionError.isEmpty ? "" : ": " + view.connectionError
             return (.disconnected, "the leader gets no response from it" + reason)
@@ -299,6 +316,7 @@ struct ClusterSurvey: Sendable {
         if count == 0 { sentence = "The cluster does not survive the loss of another node." }
         let down = ill.filter { $0.health == .down }.map(\.address)
         if !down.isEmpty { return sentence + " Start or replace \(down.joined(separator: " and "))." }
+        if status.members.contains(where: { $0.health == .joining }) { return sentence + " A member is joining." }
         return count == 0 && ill.isEmpty ? sentence + " That takes three voters." : sentence
     }
 

@@ -11,10 +11,13 @@ extension DqliteCluster {
     }
 
     /// Runs a closure with a connection to each member, all at the same time.
+    ///
+    /// - Parameter known: The status, if the caller has just asked for it.
     func withMembers<Value: Sendable>(
+        of known: DqliteClusterStatus? = nil,
         _ body: @escaping @Sendable (DqliteConnection) async throws(DqliteError) -> Value
     ) async throws(DqliteError) -> [(address: String, result: Result<Value, DqliteError>)] {
-        let status = try await self.status()
+        let status = if let known { known } else { try await self.briefStatus() }
         let answers = Answers<Value>()
         await withDiscardingTaskGroup { group in
             for member in status.members where member.health != .down {

@@ -132,7 +132,7 @@ extension DqliteCluster {
         while true {
             let member = try await self.statusWithLeader().member(id)
             if member.health == .healthy || member.health == .lagging && member.awaitsVote { return }
-            guard member.health == .lagging else {
+            guard member.health == .lagging || member.health == .joining else {
                 throw Self.refusal(
                     "\(member.name) is a standby, but does not catch up, because \(member.problem ?? "")")
             }

@@ -7,18 +7,7 @@ extension DqliteCluster {
     /// - Throws: The errors of ``status()``, or the error of a member that denies the request if no other one responds.
     public func sessions() async throws(DqliteError) -> DqliteSessionList {
         let answers = try await self.askMembers(ListSessionsRequest(), .defaults)
-        var list = DqliteSessionList()
-        var reports: [(report: SessionReport, member: String)] = []
-        for (address, result) in answers {
-            switch result {
-            case .success(let response):
-                list.members.append(.init(address: address, omitted: Int(clamping: response.omitted)))
-                reports += response.sessions.map { ($0, address) }
-            case .failure(let error): list.members.append(.init(address: address, problem: Self.reason(for: error)))
-            }
-        }
-        list.sessions = reports.sorted { $0.report.precedes($1.report) }.map { .init($0.report, on: $0.member) }
-        return list
+        return DqliteSessionList(answers)
     }
 
     /// Ends a session on any member, and waits until it has released its write lock.
@@ -49,5 +38,22 @@ extension DqliteCluster {
             throw DqliteError(.connectFailed, reason: "no member that has responded has the session \(id)" + doubts)
         }
         return false
+    }
+}
+
+extension DqliteSessionList {
+    init(_ answers: [(address: String, result: Result<ListSessionsResponse, DqliteError>)]) {
+        self.init()
+        var reports: [(report: SessionReport, member: String)] = []
+        for (address, result) in answers {
+            switch result {
+            case .success(let response):
+                self.members.append(.init(address: address, omitted: Int(clamping: response.omitted)))
+                reports += response.sessions.map { ($0, address) }
+            case .failure(let error):
+                self.members.append(.init(address: address, problem: DqliteCluster.reason(for: error)))
+            }
+        }
+        self.sessions = reports.sorted { $0.report.precedes($1.report) }.map { .init($0.report, on: $0.member) }
     }
 }

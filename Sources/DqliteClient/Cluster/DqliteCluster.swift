@@ -23,6 +23,8 @@ public struct DqliteCluster: Sendable {
     private let logger: Logger
     /// Reaches a node in this process that has no port.
     fileprivate var dialer: Dialer?
+    /// The databases that each node has listed earlier. Unless this is `nil`, the nodes need not list them again.
+    var knownDatabases: [UInt64: [DatabaseReport]]?
 
     /// - Parameters:
     ///   - members: The addresses of one or more nodes. The calls learn the others from them.
@@ -51,6 +53,13 @@ public struct DqliteCluster: Sendable {
     ///   message names each address with its error. ``DqliteError/Code-swift.struct/invalidConfiguration`` if the
     ///   addresses belong to different clusters.
     public func status() async throws(DqliteError) -> DqliteClusterStatus { try await self.survey().status }
+
+    /// Returns a status that may lack the databases, which costs the nodes little.
+    package func briefStatus() async throws(DqliteError) -> DqliteClusterStatus {
+        var cluster = self
+        cluster.knownDatabases = [:]
+        return try await cluster.status()
+    }
 
     /// Returns the status, and the answers from which it follows.
     func survey() async throws(DqliteError) -> (status: DqliteClusterStatus, survey: ClusterSurvey) {
@@ -146,9 +155,11 @@ public struct DqliteCluster: Sendable {
     }
 
     func report(of address: DqliteAddress) async throws(DqliteError) -> NodeReport {
-        try await self.withConnection(to: address) { connection throws(DqliteError) in
-            try await connection.ask(StatusRequest(), .defaults).report
+        var report = try await self.withConnection(to: address) { connection throws(DqliteError) in
+            try await connection.ask(StatusRequest(brief: self.knownDatabases != nil), .defaults).report
         }
+        if report.databases.isEmpty { report.databases = self.knownDatabases?[report.serverID] ?? [] }
+        return report
     }
 
     /// Returns the titles of the definitions on which a database depends, such as "the function fold".

@@ -10,6 +10,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         /// The member has stored none of the committed entries that it lacks for 5 seconds, has more than 1,000 entries
         /// to apply, needs a snapshot, or does not have its vote yet.
         public static let lagging = Health(description: "lagging")
+        /// The member is new, and receives its data, or waits for its turn to receive it.
+        public static let joining = Health(description: "joining")
         /// The member's data is damaged or lost, or its disk is full.
         public static let failing = Health(description: "failing")
         /// The member responds to the caller, but has no contact with a leader.
@@ -65,6 +67,12 @@ public struct DqliteClusterStatus: Hashable, Sendable {
         public var warnings: [String] = []
         public var failureDomain: UInt64?
         public var weight: UInt64?
+        /// The snapshot that the member is receiving.
+        package var transfer: WorkMeasure?
+        /// The member's reading of all its files, if a client has asked for that.
+        package var verification: WorkMeasure?
+        /// The transactions that the member is replicating in parts, by their databases.
+        package var largeWrites: [String: WorkMeasure] = [:]
         /// Whether the leader has permissions, and the member has none, so that it would return the leadership.
         var lacksPermissions = false
 
@@ -116,6 +124,8 @@ public struct DqliteClusterStatus: Hashable, Sendable {
     public var removedNodes: [String] = []
     /// The other given addresses at which the caller has reached nodes that the leader does not list as members.
     public var unjoinedNodes: [String] = []
+    /// Those of them that wait to join, because another member is receiving its data.
+    package var waitingNodes: [String] = []
     /// A sentence about the state of the cluster, followed by advice if something is wrong.
     public var summary = ""
     /// The address at which the caller has reached the leader.

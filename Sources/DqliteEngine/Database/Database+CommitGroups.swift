@@ -193,6 +193,7 @@ extension Database {
                 state.inFlight -= 1
                 state.writes.applied(receipts.count)
                 let now = self.parts.clock.now
+                self.parts.commitTimes.add(now - cut.start)
                 if self.parts.configuration.pacesGroups, cut.part.count == 1 {
                     state.pace.commitTime = now - cut.start
                 }

@@ -15,6 +15,7 @@ struct EngineParts: Sendable {
     let clock: AlarmClock
     let replicator: any Replicator
     let checkpointGate = CheckpointGate()
+    let commitTimes = CommitTimes()
     let temporaryFiles: TemporaryFiles
     let sessionMemory: SessionMemory
     let damaged: DamagedDatabases

@@ -3,17 +3,24 @@ import Synchronization
 /// The current step of a long operation, which another thread can show.
 package final class WorkProgress: Sendable {
     package struct Step: Hashable, Sendable, CustomStringConvertible {
-        var title: String
-        /// The number of bytes that are done.
-        var done = 0
-        /// The expected number of bytes, or zero if the step has no measure.
-        var total = 0
+        package var title: String
+        /// The number of bytes or rows that are done.
+        package var done = 0
+        /// The expected number, or zero if it is not known.
+        package var total = 0
+        package var countsRows = false
 
         /// One line without control characters, such as `Reading "shop": 45% of 120 MiB`.
         package var description: String {
-            guard self.total > 0 else { return self.title.printable }
-            let size = self.total < 10 << 20 ? "\((self.total + 1023) >> 10) KiB" : "\(self.total >> 20) MiB"
-            return "\(self.title.printable): \(min(100, self.done * 100 / self.total))% of \(size)"
+            guard self.total > 0 || self.done > 0 else { return self.title.printable }
+            guard self.total > 0 else { return "\(self.title.printable): \(self.amount(self.done))" }
+            return "\(self.title.printable): \(min(100, self.done * 100 / self.total))% of \(self.amount(self.total))"
+        }
+
+        /// Returns a number with the unit of this step.
+        package func amount(_ count: Int) -> String {
+            if self.countsRows { return "\(count) rows" }
+            return count < 10 << 20 ? "\((count + 1023) >> 10) KiB" : "\(count >> 20) MiB"
         }
     }
 
@@ -27,8 +34,8 @@ package final class WorkProgress: Sendable {
     /// The current step. This may block on disk I/O.
     package var step: Step { self.source.withLock { $0 }.step() }
 
-    package func report(_ title: String, done: Int = 0, of total: Int = 0) {
-        self.follow { Step(title: title, done: done, total: total) }
+    package func report(_ title: String, done: Int = 0, of total: Int = 0, countsRows: Bool = false) {
+        self.follow { Step(title: title, done: done, total: total, countsRows: countsRows) }
     }
 
     /// Lets a closure find out the current step, for work that cannot report it.

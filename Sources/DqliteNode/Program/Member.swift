@@ -143,7 +143,7 @@ final class Member: Sendable {
             member: member, data: data, backup: self.backup, schedule: surroundings.schedule,
             definitions: surroundings.definitions, security: surroundings.security,
             leaderSettings: configuration.leaderSettings, settingWarning: configuration.restoredWarning,
-            founders: founders)
+            founders: founders, snapshots: self.snapshots, scan: self.scan, largeWrites: LargeWriteLog(logger: logger))
     }
 
     /// Recovers the databases, and starts Raft. Blocks on disk I/O.
@@ -170,7 +170,8 @@ final class Member: Sendable {
         #if PlantedDefects
             configuration.defects = self.configuration.engineDefects
         #endif
-        let engineLog = EngineLog(logger: self.surroundings.logger, metrics: self.metrics)
+        let engineLog = EngineLog(
+            logger: self.surroundings.logger, writes: self.reporter.largeWrites, metrics: self.metrics)
         let engine = try Engine(
             configuration: configuration, replicator: self.driver,
             checkpoints: try self.log.checkpoints(ofFilesIn: self.directory.databases)
@@ -342,9 +343,11 @@ extension Member: Administration {
         return await self.copies.report(at: LogIndex(request.index))
     }
 
-    func reportStatus() async throws(EngineError) -> NodeReport {
+    func reportStatus(isBrief: Bool) async throws(EngineError) -> NodeReport {
         var report: NodeReport
-        do { report = try await self.reporter.report(countsFreePages: true) } catch { throw .isStopping }
+        do { report = try await self.reporter.report(countsFreePages: true, isBrief: isBrief) } catch {
+            throw .isStopping
+        }
         guard let obstacle = self.enrollment.obstacle.current else { return report }
         if report.members.isEmpty {
             report.waiting = true

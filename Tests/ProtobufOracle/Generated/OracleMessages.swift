@@ -430,4 +430,7 @@ public let oracleMessages: [OracleMessage] = [
     OracleMessage("SessionSetting", Dqlite_SessionSetting.self) {
         UnsafeMutableRawPointer(dqlite__session_setting__unpack(nil, $0, $1))
     },
+    OracleMessage("WorkReport", Dqlite_WorkReport.self) {
+        UnsafeMutableRawPointer(dqlite__work_report__unpack(nil, $0, $1))
+    },
 ]

@@ -159,6 +159,48 @@ public nonisolated enum Dqlite_ProblemKind: SwiftProtobuf.Enum, Swift.CaseIterab
 
 }
 
+public nonisolated enum Dqlite_WorkKind: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case unspecified // = 0
+  case snapshot // = 1
+  case largeWrite // = 2
+  case verification // = 3
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .unspecified
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .snapshot
+    case 2: self = .largeWrite
+    case 3: self = .verification
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .snapshot: return 1
+    case .largeWrite: return 2
+    case .verification: return 3
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Dqlite_WorkKind] = [
+    .unspecified,
+    .snapshot,
+    .largeWrite,
+    .verification,
+  ]
+
+}
+
 public nonisolated enum Dqlite_WriteOutcome: SwiftProtobuf.Enum, Swift.CaseIterable {
   public typealias RawValue = Int
   case unspecified // = 0
@@ -670,6 +712,8 @@ public nonisolated struct Dqlite_StatusRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  public var brief: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1530,11 +1574,51 @@ public nonisolated struct Dqlite_NodeReport: @unchecked Sendable {
     set {_uniqueStorage()._problemKind = newValue}
   }
 
+  public var joining: Bool {
+    get {_storage._joining}
+    set {_uniqueStorage()._joining = newValue}
+  }
+
+  public var work: [Dqlite_WorkReport] {
+    get {_storage._work}
+    set {_uniqueStorage()._work = newValue}
+  }
+
+  public var commits: UInt64 {
+    get {_storage._commits}
+    set {_uniqueStorage()._commits = newValue}
+  }
+
+  public var commitNanoseconds: UInt64 {
+    get {_storage._commitNanoseconds}
+    set {_uniqueStorage()._commitNanoseconds = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Dqlite_WorkReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var kind: Dqlite_WorkKind = .unspecified
+
+  public var database: String = String()
+
+  public var done: UInt64 = 0
+
+  public var total: UInt64 = 0
+
+  public var ageMs: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Dqlite_LeaderSetting: Sendable {
@@ -1891,6 +1975,10 @@ nonisolated extension Dqlite_FailureReason: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension Dqlite_ProblemKind: SwiftProtobuf._ProtoNameProviding {
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0PROBLEM_KIND_UNSPECIFIED\0\u{1}PROBLEM_KIND_NO_SPACE\0\u{1}PROBLEM_KIND_STUCK\0")
+}
+
+nonisolated extension Dqlite_WorkKind: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0WORK_KIND_UNSPECIFIED\0\u{1}WORK_KIND_SNAPSHOT\0\u{1}WORK_KIND_LARGE_WRITE\0\u{1}WORK_KIND_VERIFICATION\0")
 }
 
 nonisolated extension Dqlite_WriteOutcome: SwiftProtobuf._ProtoNameProviding {
@@ -2852,18 +2940,29 @@ nonisolated extension Dqlite_ClusterRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Dqlite_StatusRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatusRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}brief\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.brief) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.brief != false {
+      try visitor.visitSingularBoolField(value: self.brief, fieldNumber: 1)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Dqlite_StatusRequest, rhs: Dqlite_StatusRequest) -> Bool {
+    if lhs.brief != rhs.brief {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4300,7 +4399,7 @@ nonisolated extension Dqlite_SessionReport: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0\u{1}renewed\0\u{3}access_settings\0\u{3}problem_kind\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}server_id\0\u{1}address\0\u{3}cluster_number\0\u{3}cluster_version\0\u{3}program_version\0\u{1}term\0\u{3}leader_id\0\u{1}serving\0\u{3}commit_index\0\u{3}applied_index\0\u{1}members\0\u{1}problem\0\u{3}disk_free\0\u{3}disk_size\0\u{3}log_size\0\u{1}databases\0\u{3}backup_age_ms\0\u{3}failure_domain\0\u{1}weight\0\u{3}backup_error\0\u{3}tls_mode\0\u{3}certificate_expiry\0\u{3}security_warning\0\u{1}removed\0\u{3}continuous_backup\0\u{2}\u{5}definitions\0\u{3}sqlite_version\0\u{3}cluster_id\0\u{1}warnings\0\u{1}waiting\0\u{4}\u{6}leader_settings\0\u{3}missing_members\0\u{3}foreign_nodes\0\u{1}renewed\0\u{3}access_settings\0\u{3}problem_kind\0\u{1}joining\0\u{1}work\0\u{1}commits\0\u{3}commit_nanoseconds\0")
 
   fileprivate class _StorageClass {
     var _serverID: UInt64 = 0
@@ -4339,6 +4438,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
     var _renewed: Bool = false
     var _accessSettings: [Dqlite_LeaderSetting] = []
     var _problemKind: Dqlite_ProblemKind = .unspecified
+    var _joining: Bool = false
+    var _work: [Dqlite_WorkReport] = []
+    var _commits: UInt64 = 0
+    var _commitNanoseconds: UInt64 = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -4385,6 +4488,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       _renewed = source._renewed
       _accessSettings = source._accessSettings
       _problemKind = source._problemKind
+      _joining = source._joining
+      _work = source._work
+      _commits = source._commits
+      _commitNanoseconds = source._commitNanoseconds
     }
   }
 
@@ -4439,6 +4546,10 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         case 43: try { try decoder.decodeSingularBoolField(value: &_storage._renewed) }()
         case 44: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessSettings) }()
         case 45: try { try decoder.decodeSingularEnumField(value: &_storage._problemKind) }()
+        case 46: try { try decoder.decodeSingularBoolField(value: &_storage._joining) }()
+        case 47: try { try decoder.decodeRepeatedMessageField(value: &_storage._work) }()
+        case 48: try { try decoder.decodeSingularUInt64Field(value: &_storage._commits) }()
+        case 49: try { try decoder.decodeSingularUInt64Field(value: &_storage._commitNanoseconds) }()
         default: break
         }
       }
@@ -4559,6 +4670,18 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
       if _storage._problemKind != .unspecified {
         try visitor.visitSingularEnumField(value: _storage._problemKind, fieldNumber: 45)
       }
+      if _storage._joining != false {
+        try visitor.visitSingularBoolField(value: _storage._joining, fieldNumber: 46)
+      }
+      if !_storage._work.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._work, fieldNumber: 47)
+      }
+      if _storage._commits != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._commits, fieldNumber: 48)
+      }
+      if _storage._commitNanoseconds != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._commitNanoseconds, fieldNumber: 49)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -4604,10 +4727,64 @@ nonisolated extension Dqlite_NodeReport: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._renewed != rhs_storage._renewed {return false}
         if _storage._accessSettings != rhs_storage._accessSettings {return false}
         if _storage._problemKind != rhs_storage._problemKind {return false}
+        if _storage._joining != rhs_storage._joining {return false}
+        if _storage._work != rhs_storage._work {return false}
+        if _storage._commits != rhs_storage._commits {return false}
+        if _storage._commitNanoseconds != rhs_storage._commitNanoseconds {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Dqlite_WorkReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".WorkReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}database\0\u{1}done\0\u{1}total\0\u{3}age_ms\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularEnumField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.database) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.done) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.total) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.ageMs) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.kind != .unspecified {
+      try visitor.visitSingularEnumField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.database.isEmpty {
+      try visitor.visitSingularStringField(value: self.database, fieldNumber: 2)
+    }
+    if self.done != 0 {
+      try visitor.visitSingularUInt64Field(value: self.done, fieldNumber: 3)
+    }
+    if self.total != 0 {
+      try visitor.visitSingularUInt64Field(value: self.total, fieldNumber: 4)
+    }
+    if self.ageMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.ageMs, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Dqlite_WorkReport, rhs: Dqlite_WorkReport) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.database != rhs.database {return false}
+    if lhs.done != rhs.done {return false}
+    if lhs.total != rhs.total {return false}
+    if lhs.ageMs != rhs.ageMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

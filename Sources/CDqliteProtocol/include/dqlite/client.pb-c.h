@@ -79,6 +79,7 @@ typedef struct Dqlite__CostAccount Dqlite__CostAccount;
 typedef struct Dqlite__StatementCosts Dqlite__StatementCosts;
 typedef struct Dqlite__SessionReport Dqlite__SessionReport;
 typedef struct Dqlite__NodeReport Dqlite__NodeReport;
+typedef struct Dqlite__WorkReport Dqlite__WorkReport;
 typedef struct Dqlite__LeaderSetting Dqlite__LeaderSetting;
 typedef struct Dqlite__DefinitionVersion Dqlite__DefinitionVersion;
 typedef struct Dqlite__ContinuousBackupReport Dqlite__ContinuousBackupReport;
@@ -172,6 +173,28 @@ typedef enum _Dqlite__ProblemKind {
   DQLITE__PROBLEM_KIND__PROBLEM_KIND_STUCK = 2
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__PROBLEM_KIND)
 } Dqlite__ProblemKind;
+/*
+ * A kind of work that takes long.
+ */
+typedef enum _Dqlite__WorkKind {
+  /*
+   * None of the following kinds.
+   */
+  DQLITE__WORK_KIND__WORK_KIND_UNSPECIFIED = 0,
+  /*
+   * The node receives a snapshot, or installs it.
+   */
+  DQLITE__WORK_KIND__WORK_KIND_SNAPSHOT = 1,
+  /*
+   * The node replicates a large transaction, such as an import.
+   */
+  DQLITE__WORK_KIND__WORK_KIND_LARGE_WRITE = 2,
+  /*
+   * The node reads all of its pages, because a client has asked for that.
+   */
+  DQLITE__WORK_KIND__WORK_KIND_VERIFICATION = 3
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(DQLITE__WORK_KIND)
+} Dqlite__WorkKind;
 /*
  * The outcome of a write whose request failed.
  */
@@ -850,10 +873,14 @@ struct  Dqlite__ClusterRequest
 struct  Dqlite__StatusRequest
 {
   ProtobufCMessage base;
+  /*
+   * Whether the report may leave out the databases, which take long to list if there are thousands.
+   */
+  protobuf_c_boolean brief;
 };
 #define DQLITE__STATUS_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__status_request__descriptor) \
-     }
+    , 0 }
 
 
 /*
@@ -1861,6 +1888,23 @@ struct  Dqlite__NodeReport
    * The kind of `problem`.
    */
   Dqlite__ProblemKind problem_kind;
+  /*
+   * Whether the node is making itself a member, or is waiting for the role that it has asked for.
+   */
+  protobuf_c_boolean joining;
+  /*
+   * The long work that the node is doing.
+   */
+  size_t n_work;
+  Dqlite__WorkReport **work;
+  /*
+   * Number of the node's own entries that were committed. It begins again after a restart, or a snapshot.
+   */
+  uint64_t commits;
+  /*
+   * The time from the proposal of each of these entries until it was applied, as a sum.
+   */
+  uint64_t commit_nanoseconds;
   Dqlite__NodeReport__OptionalContinuousBackupCase optional_continuous_backup_case;
   union {
     Dqlite__ContinuousBackupReport *continuous_backup;
@@ -1868,7 +1912,39 @@ struct  Dqlite__NodeReport
 };
 #define DQLITE__NODE_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&dqlite__node_report__descriptor) \
-    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__PROBLEM_KIND__PROBLEM_KIND_UNSPECIFIED, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+    , 0, (char *)protobuf_c_empty_string, 0, 0, (char *)protobuf_c_empty_string, 0, 0, 0, 0, 0, 0,NULL, (char *)protobuf_c_empty_string, 0, 0, 0, 0,NULL, 0, 0, 0, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0, (char *)protobuf_c_empty_string, 0, 0,NULL, (char *)protobuf_c_empty_string, (char *)protobuf_c_empty_string, 0,NULL, 0, 0,NULL, 0, 0,NULL, 0, 0,NULL, DQLITE__PROBLEM_KIND__PROBLEM_KIND_UNSPECIFIED, 0, 0,NULL, 0, 0, DQLITE__NODE_REPORT__OPTIONAL_CONTINUOUS_BACKUP__NOT_SET, {0} }
+
+
+/*
+ * The progress of work that takes long.
+ */
+struct  Dqlite__WorkReport
+{
+  ProtobufCMessage base;
+  /*
+   * The kind of the work.
+   */
+  Dqlite__WorkKind kind;
+  /*
+   * The database, or empty if the work concerns all of them.
+   */
+  char *database;
+  /*
+   * Number of bytes that are done.
+   */
+  uint64_t done;
+  /*
+   * The expected number of bytes.
+   */
+  uint64_t total;
+  /*
+   * Milliseconds since the work began.
+   */
+  uint64_t age_ms;
+};
+#define DQLITE__WORK_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&dqlite__work_report__descriptor) \
+    , DQLITE__WORK_KIND__WORK_KIND_UNSPECIFIED, (char *)protobuf_c_empty_string, 0, 0, 0 }
 
 
 /*
@@ -3548,6 +3624,25 @@ Dqlite__NodeReport *
 void   dqlite__node_report__free_unpacked
                      (Dqlite__NodeReport *message,
                       ProtobufCAllocator *allocator);
+/* Dqlite__WorkReport methods */
+void   dqlite__work_report__init
+                     (Dqlite__WorkReport         *message);
+size_t dqlite__work_report__get_packed_size
+                     (const Dqlite__WorkReport   *message);
+size_t dqlite__work_report__pack
+                     (const Dqlite__WorkReport   *message,
+                      uint8_t             *out);
+size_t dqlite__work_report__pack_to_buffer
+                     (const Dqlite__WorkReport   *message,
+                      ProtobufCBuffer     *buffer);
+Dqlite__WorkReport *
+       dqlite__work_report__unpack
+                     (ProtobufCAllocator  *allocator,
+                      size_t               len,
+                      const uint8_t       *data);
+void   dqlite__work_report__free_unpacked
+                     (Dqlite__WorkReport *message,
+                      ProtobufCAllocator *allocator);
 /* Dqlite__LeaderSetting methods */
 void   dqlite__leader_setting__init
                      (Dqlite__LeaderSetting         *message);
@@ -4024,6 +4119,9 @@ typedef void (*Dqlite__SessionReport_Closure)
 typedef void (*Dqlite__NodeReport_Closure)
                  (const Dqlite__NodeReport *message,
                   void *closure_data);
+typedef void (*Dqlite__WorkReport_Closure)
+                 (const Dqlite__WorkReport *message,
+                  void *closure_data);
 typedef void (*Dqlite__LeaderSetting_Closure)
                  (const Dqlite__LeaderSetting *message,
                   void *closure_data);
@@ -4078,6 +4176,7 @@ typedef void (*Dqlite__MetadataResponse_Closure)
 extern const ProtobufCEnumDescriptor    dqlite__server_role__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__failure_reason__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__problem_kind__descriptor;
+extern const ProtobufCEnumDescriptor    dqlite__work_kind__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__write_outcome__descriptor;
 extern const ProtobufCEnumDescriptor    dqlite__feature__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__leader_request__descriptor;
@@ -4143,6 +4242,7 @@ extern const ProtobufCMessageDescriptor dqlite__cost_account__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__statement_costs__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__session_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__node_report__descriptor;
+extern const ProtobufCMessageDescriptor dqlite__work_report__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__leader_setting__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__definition_version__descriptor;
 extern const ProtobufCMessageDescriptor dqlite__continuous_backup_report__descriptor;

@@ -154,7 +154,11 @@ struct Joining: Sendable {
             } catch {
                 let isDue = ContinuousClock.now >= nextWarning
                 if isDue { nextWarning = ContinuousClock.now + Self.warningInterval }
-                self.member.logger.log(level: isDue ? .warning : .debug, message, metadata: ["error": "\(error)"])
+                if case PeerClientError.busy = error {
+                    self.member.logger.log(level: isDue ? .notice : .debug, "Waiting for another change of the members")
+                } else {
+                    self.member.logger.log(level: isDue ? .warning : .debug, message, metadata: ["error": "\(error)"])
+                }
                 return false
             }
         }

@@ -11,21 +11,28 @@ final class FileScan: Sendable {
 
     private let member: Membership
     private let data: LocalData
-    /// Whether a client has asked for a scan, and is waiting for the result.
-    private let isRequested = Atomic<Bool>(false)
+    /// The scan for which a client is waiting, or `nil` if there is none.
+    private let requested = Mutex<RunningWork?>(nil)
 
     init(_ member: Membership, _ data: LocalData) {
         self.member = member
         self.data = data
     }
 
+    var report: WorkReport? { self.requested.withLock { $0?.report } }
+
     /// Scans without pauses, for a client.
     func scanNow() async throws(EngineError) {
-        guard !self.isRequested.exchange(true, ordering: .acquiring) else {
-            throw .busy("the node is already verifying its files; try again later")
+        let databases = try? await blocking { try self.data.engines.engine?.databaseReports(countsFreePages: false) }
+        let total: Int = (databases ?? []).reduce(Int(self.data.log.status.size)) { $0 + Int(clamping: $1.fileSize) }
+        let isFirst: Bool = self.requested.withLock { work in
+            defer { work = work ?? RunningWork(.verification, total: total) }
+            return work == nil
         }
-        defer { self.isRequested.store(false, ordering: .releasing) }
-        guard (try? await self.scan(pause: .zero)) != nil else { throw .isStopping }
+        guard isFirst else { throw .busy("the node is already verifying its files; try again later") }
+        defer { self.requested.withLock { $0 = nil } }
+        let ended: Void? = try? await self.scan(pause: .zero) { size in self.requested.withLock { $0?.done += size } }
+        guard ended != nil else { throw .isStopping }
     }
 
     /// Scans at up to 8 MiB per second, and rests for nine times as long as a pass has taken, but at least for a
@@ -40,12 +47,15 @@ final class FileScan: Sendable {
 
     /// Verifies all pages and records once.
     ///
-    /// - Parameter pause: The time to wait for each MiB.
-    private func scan(pause: Duration) async throws {
+    /// - Parameters:
+    ///   - pause: The time to wait for each MiB.
+    ///   - progress: Receives the number of bytes that each step has read.
+    private func scan(pause: Duration, progress: (Int) -> Void = { _ in }) async throws {
         var position = Engine.Scan()
         while let engine = self.data.engines.engine {
             let before = position
             position = try await blocking { engine.advanced(before, pages: Self.scanStep / 4096) }
+            progress((position.pagesRead - before.pagesRead) * 4096)
             if position.isComplete { break }
             // Opening a small file costs more than reading it.
             try await Task.sleep(for: pause * max(128, position.pagesRead - before.pagesRead) / (Self.scanStep / 4096))
@@ -59,6 +69,7 @@ final class FileScan: Sendable {
             let isAlone: Bool = !self.member.driver.hasOtherVoters
             let stops = { @Sendable (isOld: Bool) in !isAlone && !isOld }
             while try await !blocking({ try self.data.log.scan(maximumSize: Self.scanStep, stops: stops) }) {
+                progress(Self.scanStep)
                 try await Task.sleep(for: pause)
             }
         } catch {

@@ -7,9 +7,9 @@ struct EngineLog: Sendable {
     private let writes: LargeWriteLog
     private let sessions: SessionLog
 
-    init(logger: Logger, metrics: NodeMetrics) {
+    init(logger: Logger, writes: LargeWriteLog, metrics: NodeMetrics) {
         self.logger = logger
-        self.writes = LargeWriteLog(logger: logger)
+        self.writes = writes
         self.sessions = SessionLog(logger: logger, metrics: metrics)
     }
 

@@ -19,12 +19,17 @@ struct Reporter: Sendable {
     /// The warning about a setting that should have been removed, or `nil` if there is none.
     let settingWarning: String?
     let founders: Founders?
+    let snapshots: Snapshots
+    let scan: FileScan
+    let largeWrites: LargeWriteLog
     /// Until when a node is not ready without a recorded address. The leader never records one that it cannot reach,
     /// and such a node works at its former address.
     private let addressDeadline = ContinuousClock.now + .seconds(60)
 
-    /// - Parameter countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
-    func report(countsFreePages: Bool) async throws -> NodeReport {
+    /// - Parameters:
+    ///   - countsFreePages: Whether the report has the free pages of the databases, which no metric needs.
+    ///   - isBrief: Whether it has no databases at all.
+    func report(countsFreePages: Bool, isBrief: Bool = false) async throws -> NodeReport {
         let partial = try await self.member.reportOfRaft()
         return try await blocking {
             var report = partial
@@ -40,6 +45,7 @@ struct Reporter: Sendable {
             report.warnings = [self.member.greeter.copyWarning, self.backup.warning, self.settingWarning].compactMap(
                 \.self)
             if report.serving { report.warnings += self.moveWarnings }
+            self.describeWork(in: &report)
             self.compareWithList(&report)
             self.addForeignCallers(to: &report)
             report.leaderSettings = self.leaderSettings
@@ -50,21 +56,36 @@ struct Reporter: Sendable {
             self.security?.describe(in: &report)
             report.definitions = try self.definitions.get().record.list
             report.logSize = UInt64(self.data.log.status.size)
+            if isBrief { return report }
             report.databases = (try? self.data.engines.engine?.databaseReports(countsFreePages: countsFreePages)) ?? []
             return report
         }
+    }
+
+    private func describeWork(in report: inout NodeReport) {
+        report.work = [self.snapshots.report, self.scan.report].compactMap(\.self) + self.largeWrites.reports
+        let own: MemberReport? = report.members.first { $0.serverID == report.serverID }
+        report.joining = own?.role ?? .spare == .spare && (try? self.data.directory.identity())?.joining == true
+        guard let (count, time) = self.data.engines.engine?.commitTimes else { return }
+        report.commits = count
+        report.commitNanoseconds = UInt64(truncatingIfNeeded: time.attoseconds / 1_000_000_000)
     }
 
     /// Adds the differences between the cluster and this node's list of members. They are warnings too, because the
     /// commands show those.
     private func compareWithList(_ report: inout NodeReport) {
         guard let founders else { return }
-        let missing = founders.missingMembers(of: self.member)
+        // A node that joins does not know the members until it has the data.
+        let isJoining: Bool = report.joining || report.work.contains { $0.kind == .snapshot }
+        let missing = isJoining && report.members.isEmpty ? 0 : founders.missingMembers(of: self.member)
         report.missingMembers = UInt64(missing)
         if missing > 0 {
-            report.warnings.append(
-                "only \(founders.copies - missing) of its \(founders.copies) configured members have the data; start "
-                    + "the others, or if you have removed them, correct --members or --member-count")
+            let advice: String =
+                self.snapshots.isSending
+                ? "it is sending the data to another one"
+                : "start the others, or if you have removed them, correct --members or --member-count"
+            let count = "\(founders.copies - missing) of its \(founders.copies)"
+            report.warnings.append("only \(count) configured members have the data; \(advice)")
         }
         report.foreignNodes = self.member.state.current.foreignNodes
         report.warnings += report.foreignNodes.map {

@@ -117,6 +117,7 @@ struct PeerClient: Sendable {
             for try await envelope in inbound {
                 let body = try envelope.protobufMessage(Response.self).body
                 guard case .failure(let failure) = body else { return body }
+                if failure.code == FailureCode.busy { throw PeerClientError.busy(failure.message) }
                 throw PeerClientError.rejected(failure.message)
             }
             throw NIODeadline.now() < deadline ? PeerClientError.closed : PeerClientError.timeout
@@ -128,6 +129,8 @@ struct PeerClient: Sendable {
 enum PeerClientError: Error, CustomStringConvertible {
     case closed, timeout, unexpected, noLeader
     case rejected(String)
+    /// The node does other work of this kind, such as adding another member.
+    case busy(String)
     case unreachable(String, reason: String)
 
     var description: String {
@@ -136,7 +139,7 @@ enum PeerClientError: Error, CustomStringConvertible {
         case .timeout: "no response in time"
         case .unexpected: "unexpected type of response"
         case .noLeader: "the cluster has no leader; start a majority of its voters"
-        case .rejected(let message): message
+        case .rejected(let message), .busy(let message): message
         case .unreachable(let address, let reason): "cannot reach the node at \(address) or its leader: \(reason)"
         }
     }

@@ -39,7 +39,6 @@ final class IncomingSnapshot: SnapshotStorage {
         var file: Partial?
         var databases: [SnapshotInstallation.Database] = []
         var names: Set<[UInt8]> = []
-        var size = 0
         var isOver = false
         var reservation: SpaceLedger.Reservation?
     }
@@ -65,6 +64,8 @@ final class IncomingSnapshot: SnapshotStorage {
     private let space: SpaceLedger?
     private let step: InstallationStepHook
     private let state = Mutex(State())
+    /// This is outside of the state, whose lock a sync holds.
+    private let receivedBytes = Atomic(0)
 
     /// Creates the directory for the files.
     ///
@@ -102,7 +103,7 @@ final class IncomingSnapshot: SnapshotStorage {
 
     deinit { self.discard() }
 
-    var size: Int { self.state.withLock { $0.size } }
+    var size: Int { self.receivedBytes.load(ordering: .relaxed) }
 
     func beginFile(_ name: String, size: UInt64) throws(SnapshotError) {
         do throws(EngineError) {
@@ -161,7 +162,7 @@ final class IncomingSnapshot: SnapshotStorage {
                 try file.handle.sync()
                 file.synced = file.offset
             }
-            state.size += bytes.count
+            self.receivedBytes.add(bytes.count, ordering: .relaxed)
             state.file = file
         }
     }

@@ -1,5 +1,6 @@
 import DqliteEngine
 import DqliteLog
+import DqliteProtocol
 package import DqliteRaft
 import DqliteThreads
 import Logging
@@ -24,6 +25,8 @@ package final class Snapshots: Sendable {
         var lastStream: UInt64 = 0
         /// The snapshot that is being received.
         var incoming: (term: Term, cancel: @Sendable () -> Void)?
+        /// The files of that snapshot, until they are installed or discarded.
+        var received: (files: IncomingSnapshot, work: RunningWork)?
     }
 
     private let state = Mutex(State())
@@ -54,6 +57,16 @@ package final class Snapshots: Sendable {
     func stop(closeEngine: () -> Void) {
         self.installers.join {}
         self.senders.join(interrupt: closeEngine)
+    }
+
+    /// Whether this node is sending a snapshot to a member.
+    var isSending: Bool { self.state.withLock { !$0.transfers.isEmpty } }
+
+    /// The progress of the snapshot that this node receives or installs.
+    var report: WorkReport? {
+        guard var received = self.state.withLock({ $0.received }) else { return nil }
+        received.work.done = received.files.size
+        return received.work.report
     }
 
     // MARK: Sending
@@ -171,9 +184,11 @@ package final class Snapshots: Sendable {
                 })
         }
         let open = { @Sendable (offer: SnapshotOffer) throws(SnapshotError) in
-            try IncomingSnapshot(
+            let files = try IncomingSnapshot(
                 in: member.directory, metadata: offer.metadata, maximumDatabases: self.settings.maximumDatabases,
                 size: offer.size, space: member.driver.space, step: self.step)
+            self.state.withLock { $0.received = (files, RunningWork(.snapshot, total: Int(clamping: offer.size))) }
+            return files
         }
         let receiver = SnapshotReceiver(settings: self.settings, threads: self.disk, open: open, accept: accept) {
             name, oldest throws(SnapshotError) in
@@ -187,6 +202,7 @@ package final class Snapshots: Sendable {
                 }
             case .failure(let error):
                 if reception.isWanted.load(ordering: .acquiring) {
+                    _ = self.state.withLock { $0.received.take() }
                     member.driver.logger.warning("Cannot receive the snapshot", metadata: ["error": "\(error)"])
                     member.driver.append(.snapshotFailed)
                 }
@@ -203,6 +219,7 @@ package final class Snapshots: Sendable {
 
     /// Replaces the databases and the log with the received snapshot. Blocks on disk I/O.
     private func install(_ installation: SnapshotInstallation, _ member: any SnapshotMember) {
+        defer { _ = self.state.withLock { $0.received.take() } }
         member.driver.prepareForInstallation()
         member.driver.applier.release()
         member.closeEngine()

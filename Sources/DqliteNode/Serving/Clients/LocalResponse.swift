@@ -38,7 +38,7 @@ extension NodeState {
                 return .now(EngineError.malformed("unrecognized cluster format \(cluster.format)").response)
             }
             return .now(.servers(self.servers))
-        case .status: return self.reportStatus()
+        case .status(let status): return self.reportStatus(isBrief: status.brief)
         case .verify(let verify): return self.verify(verify)
         case .listDatabases: return self.listDatabases()
         case .raiseVersion: return self.raiseVersion()
@@ -152,9 +152,9 @@ extension NodeState {
         return piece.offset == 0 && !piece.cancels ? self.whenCurrent { begin($0) } : .later(begin)
     }
 
-    private func reportStatus() -> LocalResponse {
+    private func reportStatus(isBrief: Bool) -> LocalResponse {
         self.administer { node throws(EngineError) in
-            var report = try await node.reportStatus()
+            var report = try await node.reportStatus(isBrief: isBrief)
             report.weight = self.weight
             return .status(StatusResponse(report: report))
         }

@@ -18,7 +18,7 @@ protocol Administration: Sendable {
     func raiseVersion() async throws(EngineError)
     func resume() async throws(EngineError)
     func reportCopy(_ request: VerifyRequest) async throws(EngineError) -> CopyReport
-    func reportStatus() async throws(EngineError) -> NodeReport
+    func reportStatus(isBrief: Bool) async throws(EngineError) -> NodeReport
 }
 
 /// The state that all connections of a node share.

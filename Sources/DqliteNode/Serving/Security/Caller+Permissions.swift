@@ -60,6 +60,9 @@ extension Caller {
         case .status(var status):
             if self.isDeferred == true { status.report.databases = [] }
             status.report.databases.removeAll { self.right(forFile: $0.name) < .read }
+            status.report.work.removeAll {
+                !$0.database.isEmpty && (self.isDeferred == true || self.right(forFile: $0.database) < .read)
+            }
             if self.right(for: nil) < .administer { status.report.hideFreeText() }
             return .status(status)
         default: return response

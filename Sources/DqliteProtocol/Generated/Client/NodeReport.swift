@@ -78,6 +78,14 @@ public struct NodeReport: Hashable, Sendable {
     public var accessSettings: [LeaderSetting]
     /// The kind of `problem`.
     public var problemKind: ProblemKind
+    /// Whether the node is making itself a member, or is waiting for the role that it has asked for.
+    public var joining: Bool
+    /// The long work that the node is doing.
+    public var work: [WorkReport]
+    /// Number of the node's own entries that were committed. It begins again after a restart, or a snapshot.
+    public var commits: UInt64
+    /// The time from the proposal of each of these entries until it was applied, as a sum.
+    public var commitNanoseconds: UInt64
 
     @inlinable
     public init(
@@ -116,7 +124,11 @@ public struct NodeReport: Hashable, Sendable {
         foreignNodes: [String] = [],
         renewed: Bool = false,
         accessSettings: [LeaderSetting] = [],
-        problemKind: ProblemKind = .unspecified
+        problemKind: ProblemKind = .unspecified,
+        joining: Bool = false,
+        work: [WorkReport] = [],
+        commits: UInt64 = 0,
+        commitNanoseconds: UInt64 = 0
     ) {
         self.serverID = serverID
         self.address = address
@@ -154,6 +166,10 @@ public struct NodeReport: Hashable, Sendable {
         self.renewed = renewed
         self.accessSettings = accessSettings
         self.problemKind = problemKind
+        self.joining = joining
+        self.work = work
+        self.commits = commits
+        self.commitNanoseconds = commitNanoseconds
     }
 }
 
@@ -203,6 +219,10 @@ extension NodeReport: ProtobufMessage {
         if self.renewed { size &+= 3 }
         for element in self.accessSettings { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
         if self.problemKind.rawValue != 0 { size &+= 2 &+ varintSize(UInt64(self.problemKind.rawValue)) }
+        if self.joining { size &+= 3 }
+        for element in self.work { size &+= 2 &+ lengthDelimitedSize(element.protobufEncodedSize) }
+        if self.commits != 0 { size &+= 2 &+ varintSize(self.commits) }
+        if self.commitNanoseconds != 0 { size &+= 2 &+ varintSize(self.commitNanoseconds) }
         return size
     }
 
@@ -248,6 +268,10 @@ extension NodeReport: ProtobufMessage {
         if self.problemKind.rawValue != 0 {
             writer.varint(UInt64(self.problemKind.rawValue), key: ProtobufKey.problemKind)
         }
+        if self.joining { writer.varint(1, key: ProtobufKey.joining) }
+        for element in self.work { writer.message(element, key: ProtobufKey.work) }
+        if self.commits != 0 { writer.varint(self.commits, key: ProtobufKey.commits) }
+        if self.commitNanoseconds != 0 { writer.varint(self.commitNanoseconds, key: ProtobufKey.commitNanoseconds) }
     }
 
     @inlinable
@@ -307,6 +331,12 @@ extension NodeReport: ProtobufMessage {
                 self.accessSettings.append(try reader.nestedMessage())
             case ProtobufKey.problemKind:
                 self.problemKind = ProblemKind(rawValue: UInt32(truncatingIfNeeded: try reader.varint()))
+            case ProtobufKey.joining: self.joining = try reader.varint() != 0
+            case ProtobufKey.work:
+                reader.reserveCapacity(of: &self.work, key: key)
+                self.work.append(try reader.nestedMessage())
+            case ProtobufKey.commits: self.commits = try reader.varint()
+            case ProtobufKey.commitNanoseconds: self.commitNanoseconds = try reader.varint()
             default: try reader.skip(key)
             }
         }
@@ -352,5 +382,9 @@ extension NodeReport {
         @inlinable public static var renewed: UInt32 { 344 }
         @inlinable public static var accessSettings: UInt32 { 354 }
         @inlinable public static var problemKind: UInt32 { 360 }
+        @inlinable public static var joining: UInt32 { 368 }
+        @inlinable public static var work: UInt32 { 378 }
+        @inlinable public static var commits: UInt32 { 384 }
+        @inlinable public static var commitNanoseconds: UInt32 { 392 }
     }
 }

@@ -4,8 +4,13 @@ public import DqliteWire
 
 /// Asks a node for its state. Any node responds, even without a leader.
 public struct StatusRequest: Hashable, Sendable {
+    /// Whether the report may leave out the databases, which take long to list if there are thousands.
+    public var brief: Bool
+
     @inlinable
-    public init() {}
+    public init(brief: Bool = false) {
+        self.brief = brief
+    }
 }
 
 extension StatusRequest: RequestWithResponse {
@@ -26,14 +31,32 @@ extension StatusRequest: ProtobufOnlyMessage {}
 
 extension StatusRequest: ProtobufMessage {
     @inlinable
-    public var protobufEncodedSize: Int { 0 }
+    public var protobufEncodedSize: Int {
+        var size = 0
+        if self.brief { size &+= 2 }
+        return size
+    }
 
     @inlinable
-    public func encodeProtobuf(into writer: inout ProtobufWriter) {}
+    public func encodeProtobuf(into writer: inout ProtobufWriter) {
+        if self.brief { writer.varint(1, key: ProtobufKey.brief) }
+    }
 
     @inlinable
     public init(protobuf reader: inout ProtobufReader) throws(WireError) {
         self.init()
-        while let key = try reader.nextKey() { try reader.skip(key) }
+        while let key = try reader.nextKey() {
+            switch key {
+            case ProtobufKey.brief: self.brief = try reader.varint() != 0
+            default: try reader.skip(key)
+            }
+        }
+    }
+}
+
+extension StatusRequest {
+    /// The protobuf keys of the fields. A key is the field number times 8, plus the wire type.
+    public enum ProtobufKey {
+        @inlinable public static var brief: UInt32 { 8 }
     }
 }

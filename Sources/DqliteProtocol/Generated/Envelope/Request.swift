@@ -66,7 +66,7 @@ public struct Request: Hashable, Sendable {
         /// empty from then on, and their open transactions can no longer write.
         indirect case deleteDatabase(DeleteDatabaseRequest)
         /// Asks a node for its state. Any node responds, even without a leader.
-        case status(StatusRequest)
+        indirect case status(StatusRequest)
         /// Asks a node for the digests of its own databases. Any node responds.
         indirect case verify(VerifyRequest)
         /// Asks for the names of the databases. Any node responds, once it has applied all committed entries.

@@ -146,4 +146,5 @@ public let allMessages: [any WireMessage.Type] = [
     WitnessRecord.self,
     SessionContents.self,
     SessionSetting.self,
+    WorkReport.self,
 ]
