@@ -18,7 +18,17 @@ package struct PageTally: Sendable {
         let (group, bit): (UInt32, UInt64) = (number / 64, 1 << UInt64(number % 64))
         guard number > 0, number <= self.pageCount, self.added[group, default: 0] & bit == 0 else { return false }
         self.added[group, default: 0] |= bit
-        self.sum &+= rp_digest_term(number, PageChecksums.checksum(of: page, number: number))
+        self.sum &+= Self.term(of: page, number: number)
         return true
+    }
+
+    /// Returns what a page adds to the digest of its database.
+    package static func term(of page: UnsafeRawBufferPointer, number: UInt32) -> UInt64 {
+        rp_digest_term(number, PageChecksums.checksum(of: page, number: number))
+    }
+
+    /// Returns the digest of a database from the terms of all its pages.
+    package static func digest(ofTerms terms: ArraySlice<UInt64>) -> UInt64 {
+        rp_digest_of_sum(terms.reduce(0, &+), UInt32(terms.count))
     }
 }

@@ -19,11 +19,14 @@ struct Assembly {
         let entry: BackupEntry
         /// The file, or `nil` if the pages are only verified.
         let file: PartialFile?
+        /// Receives each version of each page, if the database is wanted at earlier moments too.
+        let versions: PageVersions?
         fileprivate(set) var failure: Failure?
         private var pages: PageTally
 
-        init(_ entry: BackupEntry, file: PartialFile?) {
+        init(_ entry: BackupEntry, file: PartialFile?, versions: PageVersions? = nil) {
             self.entry = entry
+            self.versions = versions
             self.file = file
             self.pages = PageTally(pageCount: entry.pageCount)
         }
@@ -36,15 +39,19 @@ struct Assembly {
 
         fileprivate func reset() {
             self.failure = nil
+            self.versions?.removeAll()
             self.pages = PageTally(pageCount: self.entry.pageCount)
         }
 
         /// Writes the pages of which no newer version was added. Blocks on disk I/O.
-        fileprivate func add(_ records: [UInt8]) throws {
+        ///
+        /// - Parameter round: The number of the round that has the pages, or zero for a base.
+        fileprivate func add(_ records: [UInt8], from round: UInt64) throws {
             for position in 0..<records.count / StoredObject.recordSize {
                 let number: UInt32 = records.integer(at: position * StoredObject.recordSize)
                 let end = (position + 1) * StoredObject.recordSize
                 try records[(end - StoredObject.pageSize)..<end].withUnsafeBytes { page in
+                    try self.versions?.add(page, number: number, from: round)
                     guard self.pages.add(page, number: number) else { return }
                     try self.file?.write(page, at: (Int(number) - 1) * StoredObject.pageSize)
                 }
@@ -62,6 +69,7 @@ struct Assembly {
         var shares: [(target: Target, block: PageBlock)]
         /// The number of the first round that needs the piece.
         var since: UInt64
+        var isOfBase = false
 
         var isPart: Bool { self.part < self.object.content.partChecksums.count }
         /// The name under which the storage has the piece.
@@ -150,6 +158,7 @@ struct Assembly {
             for (base, object) in zip(group, try await self.read(group.map { ($0.name, $0.id) }, nil)) {
                 self.plan(object, base.name, for: [base.target], since: base.target.entry.fullCopySince, in: &pieces)
             }
+            for position in pieces.indices { pieces[position].isOfBase = true }
             try await self.add(pieces)
         }
     }
@@ -197,7 +206,7 @@ struct Assembly {
                     try await blocking {
                         for (target, block) in piece.shares {
                             if let records = try block.records(in: bytes, from: start) {
-                                try target.add(records)
+                                try target.add(records, from: piece.isOfBase ? 0 : piece.since)
                             } else {
                                 target.fail("\(piece.source) is damaged", since: piece.since)
                             }

@@ -135,7 +135,11 @@ public struct DqliteBackupReader: Sendable {
 
     /// The same moments, with their numbers.
     public var timeline: [Moment] {
-        self.history.moments.map { Moment(number: $0.number, time: $0.time, holeSince: self.history.holes[$0.id]) }
+        self.history.moments.map(self.moment(of:))
+    }
+
+    func moment(of round: History.Round) -> Moment {
+        Moment(number: round.number, time: round.time, holeSince: self.history.holes[round.id])
     }
 
     /// Returns a reader whose calls without a time use this moment instead of the newest one.
@@ -248,12 +252,22 @@ public struct DqliteBackupReader: Sendable {
         var targets: [Assembly.Target] = []
         defer { for target in targets { target.file?.discard() } }
         for entry in entries { targets.append(Assembly.Target(entry, file: try PartialFile(path(entry.name)))) }
-        let total = entries.reduce(0) { sum, entry in
+        try await self.fill(targets, from: round)
+        for target in targets where target.failure == nil {
+            self.work.report("Checking \(target.entry.name.debugDescription)")
+            if let warning = try await target.file?.finish(with: self.definitions) { self.warn(warning) }
+        }
+        return targets.compactMap { target in target.failure.map { (target.entry, $0) } }
+    }
+
+    /// Reads the pages of some databases of a round.
+    func fill(_ targets: [Assembly.Target], from round: BackupObject) async throws {
+        let total = targets.map(\.entry).reduce(0) { sum, entry in
             sum + Int(UInt32(clamping: entry.changedPages)) + (entry.fullCopy.id == nil ? 0 : Int(entry.pageCount))
         }
         var done = 0
         // The lists of the rounds differ a little.
-        let listSize = entries.count < round.databases.count ? round.protobufBytes().count * 9 / 8 + 256 : nil
+        let listSize = targets.count < round.databases.count ? round.protobufBytes().count * 9 / 8 + 256 : nil
         let assembly = Assembly(
             storage: self.storage, history: self.history, targets: targets, listSize: listSize
         ) { size in
@@ -261,11 +275,6 @@ public struct DqliteBackupReader: Sendable {
             self.work.report("Reading the backup", done: done, of: max(done, total * StoredObject.recordSize))
         }
         try await assembly.run()
-        for target in targets where target.failure == nil {
-            self.work.report("Checking \(target.entry.name.debugDescription)")
-            if let warning = try await target.file?.finish(with: self.definitions) { self.warn(warning) }
-        }
-        return targets.compactMap { target in target.failure.map { (target.entry, $0) } }
     }
 
     // MARK: Moments
@@ -287,7 +296,7 @@ public struct DqliteBackupReader: Sendable {
         }
     }
 
-    private func moment(at time: DqliteBackupTime?) throws -> History.Round {
+    func moment(at time: DqliteBackupTime?) throws -> History.Round {
         guard let time else { return self.selected ?? self.history.rounds[self.history.rounds.count - 1] }
         func choice(_ problem: String, _ rounds: [History.Round]) -> DqliteNodeError {
             let list = rounds.prefix(10).map { "\($0.number) (\($0.time))" }.joined(separator: ", ")
@@ -375,7 +384,7 @@ extension DqliteBackupReader.Database {
 }
 
 extension BackupObject {
-    fileprivate func entry(of name: String) -> BackupEntry? {
+    func entry(of name: String) -> BackupEntry? {
         self.databases.first { DatabaseKey($0.name) == DatabaseKey(name) }
     }
 }
