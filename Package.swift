@@ -164,9 +164,10 @@ let package = Package(
         .executableTarget(
             name: "DqliteCommand",
             dependencies: [
-                "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode", "DqliteProtocol",
-                "DqliteSQL", "DqliteTransport", "QueryGeneration", argumentParser, logging, nioCore, nioPosix,
-                serviceLifecycle,
+                "CDqliteSQLite", "Dqlite", "DqliteCertificates", "DqliteClient", "DqliteFiles", "DqliteNode",
+                "DqliteProtocol", "DqliteSQL", "DqliteTransport", "QueryGeneration", argumentParser, logging, nioCore,
+                nioPosix, serviceLifecycle,
+                .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "UnixSignals", package: "swift-service-lifecycle"),
             ],
             swiftSettings: settings, linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),

@@ -11,12 +11,14 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from copies import Copy, three_copies
-from selenium import webdriver  # type: ignore
-from selenium.webdriver.chrome.service import Service  # type: ignore
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "Tests/Harnesses/Support"))
+from browser import open_browser  # noqa: E402
 
 UNSAFE = [
     "<img src=x onerror=\"document.title='ran'\"><b>bold</b>",
@@ -24,20 +26,6 @@ UNSAFE = [
     "https://example.com/\"><script>document.title='ran'</script>",
     "two\n\ndata: []\r\rlines",
 ]
-
-
-def open_browser(profile: str) -> Any:
-    options = webdriver.ChromeOptions()
-    options.ignore_local_proxy_environment_variables()
-    # The sandbox works neither for root nor in most containers. The browser can reach only the service.
-    for flag in [
-        "headless", "no-sandbox", "disable-gpu", "disable-dev-shm-usage", "disable-background-networking",
-        "disable-component-update", "no-proxy-server", "host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-        "window-size=900,800", f"user-data-dir={profile}",
-    ]:
-        options.add_argument(f"--{flag}")
-    driver = shutil.which("chromedriver") or sys.exit("error: chromedriver is not installed")
-    return webdriver.Chrome(service=Service(driver), options=options)
 
 
 class Page:

@@ -19,16 +19,21 @@ typealias ClusterOptions = ClusterFlags<RequiredMembers>
 
 /// Says whether a command needs a running cluster.
 protocol MembersOption: Sendable {
-    static var isRequired: Bool { get }
+    /// This is `nil` if it depends on other flags. The command then calls ``ClusterFlags/findMembers(isRequired:)``.
+    static var isRequired: Bool? { get }
 }
 
 enum RequiredMembers: MembersOption {
-    static var isRequired: Bool { true }
+    static var isRequired: Bool? { true }
 }
 
 /// The declaration for commands that can use a data directory instead of a cluster.
 enum OptionalMembers: MembersOption {
-    static var isRequired: Bool { false }
+    static var isRequired: Bool? { false }
+}
+
+enum UndecidedMembers: MembersOption {
+    static var isRequired: Bool? { nil }
 }
 
 /// The flags with which a command reaches a running cluster.
@@ -46,15 +51,22 @@ struct ClusterFlags<Members: MembersOption>: ParsableArguments {
     private var file = CommandSettings()
     /// Whether a flag names the cluster, and not only the environment.
     private var isNamed = false
+    /// The client of a node in this process that takes the place of the cluster, or `nil` if there is none.
+    var ownClient: DqliteClient?
 
     private enum CodingKeys: CodingKey { case members, settingsFile, tls }
 
     init() {}
 
     mutating func validate() throws {
+        if let isRequired = Members.isRequired { try self.findMembers(isRequired: isRequired) }
+    }
+
+    /// Reads the settings file, and takes the members from it unless a flag names them.
+    mutating func findMembers(isRequired: Bool) throws {
         self.isNamed = !self.members.isEmpty || self.settingsFile != nil
         let path = CommandSettings.path(flag: self.settingsFile)
-        let needsFile = self.settingsFile != nil || (Members.isRequired && self.members.isEmpty)
+        let needsFile = self.settingsFile != nil || (isRequired && self.members.isEmpty)
         do { if let path { self.file = try CommandSettings(file: path) } } catch {
             // The variable may be meant for a node, whose file this user cannot read.
             if needsFile { throw ValidationError(Terminal.safe("\(error)")) }
@@ -87,7 +99,10 @@ struct ClusterFlags<Members: MembersOption>: ParsableArguments {
     func withConnection<Value: Sendable>(
         to database: String = "main", _ body: (DqliteConnection) async throws -> Value
     ) async throws -> Value {
-        try await self.withClient(of: database) { client in try await client.withConnection { try await body($0) } }
+        if let client = self.ownClient {
+            return try await client.withConnection { try await body(try await $0.openSession(database: database)) }
+        }
+        return try await self.withClient(of: database) { try await $0.withConnection { try await body($0) } }
     }
 
     /// Runs a client for the duration of `body`. Only a write creates the database.

@@ -14,7 +14,7 @@ struct DqliteCommand: AsyncParsableCommand {
             """,
         subcommands: [
             NodeCommand.self, CertificatesCommand.self, StatusCommand.self, MemberCommand.self, TransferCommand.self,
-            ResumeCommand.self, DatabaseCommand.self, SessionCommand.self, TopCommand.self,
+            ResumeCommand.self, DatabaseCommand.self, SessionCommand.self, TopCommand.self, ConsoleCommand.self,
             SQLCommand.self, BackupCommand.self, RestoreCommand.self, ImportCommand.self, InspectCommand.self,
             VerifyCommand.self, SalvageCommand.self, RecoverCommand.self, UpgradeCommand.self, QueriesCommand.self,
         ])

@@ -32,6 +32,8 @@ struct ImportCommand: AsyncParsableCommand {
             The database is checked first, and no file is created next to it. If its import fails, nothing changes.
             """)
 
+    private static let sending = "Sending the database"
+
     @OptionGroup var cluster: ClusterFlags<OptionalMembers>
 
     @Flag(help: "With --members: replace all data of the database if it exists.")
@@ -109,6 +111,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     private func send(_ databases: [(name: String, path: String)]) async throws {
         let line = ProgressLine("Finding the leader")
+        let names = Set(databases.map(\.name))
         var (count, hasBegun): (Int, Bool) = (0, false)
         defer {
             line.end()
@@ -120,18 +123,28 @@ struct ImportCommand: AsyncParsableCommand {
             }
         }
         do {
-            try await self.cluster.withLeader { leader throws(DqliteError) in
-                hasBegun = true
-                for (name, file) in databases where !Task.isCancelled {
-                    let rebuilt: [String] = try await leader.importDatabase(
-                        name, from: file, replacing: self.replace, reindexes: self.reindex, timeout: .seconds(86_400)
-                    ) { done, total in
-                        guard done < total else { return line.work.report("Checking and replicating the database") }
-                        line.work.report("Sending the database", done: done, of: total)
+            try await line.following(self.cluster) { [work = line.work] status in
+                let writes: [String: WorkMeasure] = status.members.first { $0.id == status.leader }?.largeWrites ?? [:]
+                guard work.step.title != Self.sending, let write = writes.first(where: { names.contains($0.key) })
+                else { return nil }
+                return ("Replicating the database", write.value)
+            } during: {
+                try await self.cluster.withLeader { leader throws(DqliteError) in
+                    hasBegun = true
+                    for (name, file) in databases where !Task.isCancelled {
+                        let rebuilt: [String] = try await leader.importDatabase(
+                            name, from: file, replacing: self.replace, reindexes: self.reindex,
+                            timeout: .seconds(86_400)
+                        ) { done, total in
+                            guard done < total else {
+                                return line.work.report("The leader checks and copies the database")
+                            }
+                            line.work.report(Self.sending, done: done, of: total)
+                        }
+                        count += 1
+                        line.print("The database \(Terminal.safe(name)) is imported.")
+                        Self.warn(ofRebuilt: rebuilt, in: name)
                     }
-                    count += 1
-                    line.print("The database \(Terminal.safe(name)) is imported.")
-                    Self.warn(ofRebuilt: rebuilt, in: name)
                 }
             }
         } catch is DatabaseFailure where Task.isCancelled {

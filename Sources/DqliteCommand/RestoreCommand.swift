@@ -10,6 +10,7 @@ struct RestoreCommand: AsyncParsableCommand {
             dqlite restore --from <location> [--time <time> | --moment <number>] <database> <file>
             dqlite restore --from <location> [--time <time> | --moment <number>] --all <folder>
             dqlite restore --from <location> [--time <time> | --moment <number>] --list
+            dqlite restore --from <location> [--time <time> | --moment <number>] --find <query> <database>
             dqlite restore --from <location> --moments
             dqlite restore --from <location> --check-newest
             dqlite restore --from <location> --check
@@ -22,34 +23,20 @@ struct RestoreCommand: AsyncParsableCommand {
             and a gap in the backup a "hole".
             """)
 
-    private enum StorageSettings: SettingGroup {
-        static var settings: [Setting] { Setting.s3 }
-    }
+    @OptionGroup var backup: BackupFlags
 
     @Option(
-        help: ArgumentHelp("A directory or s3://BUCKET/PREFIX. (default: DQLITE_BACKUP_TO)", valueName: "location"),
-        completion: .directory)
-    var from: String?
-
-    @Option(
-        help:
-            "Use the last restore point at or before this time, such as 2026-03-01T02:15:00Z. (default: the newest)",
-        transform: { text in
-            guard let time = DqliteBackupTime(text) else {
-                throw ValidationError(
-                    "expected a date and a time with its zone, such as 2026-03-01T02:15:00Z or 2026-03-01T03:15+01:00")
-            }
-            return time
-        })
+        help: """
+            Use the last restore point at or before this time, such as 2026-03-01T02:15:00Z or "10 minutes ago". \
+            (default: the newest)
+            """, transform: DqliteBackupTime.parse)
     var time: DqliteBackupTime?
-
-    @Option(help: ArgumentHelp("Use the restore point with this number from --moments.", valueName: "number"))
-    var moment: UInt64?
 
     @Option(
         help: ArgumentHelp(
-            "If --list shows several backup histories, the name or cluster ID of the one to use.", valueName: "name"))
-    var history: String?
+            "Show the last restore point at which a query with one value was true. The search goes back from --time.",
+            valueName: "query"))
+    var find: String?
 
     @Flag(help: "Show the times that can be restored, and the databases at --time.")
     var list = false
@@ -74,10 +61,6 @@ struct RestoreCommand: AsyncParsableCommand {
         completion: .file())
     var settingsFile: String?
 
-    @OptionGroup private var storage: SettingFlags<StorageSettings>
-
-    @OptionGroup var extensions: SettingFlags<ExtensionSettings>
-
     @Argument(help: "The name of the database.")
     var database: String?
 
@@ -88,12 +71,15 @@ struct RestoreCommand: AsyncParsableCommand {
         let tasks: [Bool] = [
             self.list, self.moments, self.check, self.checkNewest, self.all != nil, self.database != nil,
         ]
-        guard tasks.count(where: { $0 }) == 1, (self.database == nil) == (self.file == nil) else {
+        if self.find != nil, self.database == nil || self.file != nil {
+            throw ValidationError("--find needs the name of a database, and no file.")
+        }
+        guard tasks.count(where: { $0 }) == 1, (self.database == nil) == (self.file ?? self.find == nil) else {
             throw ValidationError(
                 "Specify either a database and a file, or one of --all, --list, --moments, --check-newest, and --check."
             )
         }
-        let choices: [Bool] = [self.time != nil, self.moment != nil, self.moments, self.check, self.checkNewest]
+        let choices: [Bool] = [self.time != nil, self.backup.moment != nil, self.moments, self.check, self.checkNewest]
         guard choices.count(where: { $0 }) <= 1 else {
             throw ValidationError("Specify at most one of --time, --moment, --moments, --check-newest, and --check.")
         }
@@ -106,34 +92,25 @@ struct RestoreCommand: AsyncParsableCommand {
         let settings = try self.settings()
         let line = ProgressLine("Listing the backup")
         defer { line.end() }
+        if let sql = self.find, let database = self.database {
+            let text: String = try await self.find(sql, in: database, line)
+            line.end()
+            return try show(text)
+        }
         try await cancelingOnSignals { [self] in
             let text: String
             if self.check || self.checkNewest {
                 text = try await self.checkEachCluster(settings, line)
             } else {
-                text = try await self.list ? self.listing(settings) : self.run(on: self.reader(settings, line))
+                text = try await self.list ? self.listing(settings) : self.run(on: self.backup.reader(settings, line))
             }
             line.end()
             try show(text)
         }
     }
 
-    private func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
-        let path = CommandSettings.path(flag: self.settingsFile)
-        let file = try path.map { try CommandSettings(file: $0) } ?? CommandSettings()
-        var settings = try self.storage.node(file: file, with: self.from == nil ? [.backupTo] : []).continuousBackup
-        settings.location = self.from ?? settings.location
-        guard settings.location != nil else { throw ValidationError("Specify the location of the backup with --from.") }
-        return settings
-    }
-
-    private func reader(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine? = nil) async throws
-        -> DqliteBackupReader
-    {
-        var backup = try await DqliteBackupReader(settings, cluster: self.history)
-        if let line { backup.work = line.work }
-        backup.warn = { StandardStreams.report("warning: " + Terminal.safe($0)) }
-        return try self.moment.map(backup.selecting) ?? backup
+    func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
+        try self.backup.settings(file: self.settingsFile)
     }
 
     private func run(on backup: DqliteBackupReader) async throws -> String {
@@ -150,9 +127,9 @@ struct RestoreCommand: AsyncParsableCommand {
     private func checkEachCluster(_ settings: DqliteNodeConfiguration.ContinuousBackup, _ line: ProgressLine)
         async throws -> String
     {
-        var all: [DqliteBackupReader] = try await DqliteBackupReader.all(in: settings, named: self.history)
+        var all: [DqliteBackupReader] = try await DqliteBackupReader.all(in: settings, named: self.backup.history)
         // Two histories of one cluster are a mistake, which the reader reports.
-        if Set(all.map(\.cluster)).count < all.count { all = [try await self.reader(settings)] }
+        if Set(all.map(\.cluster)).count < all.count { all = [try await self.backup.reader(settings)] }
         var (text, problems): (String, [String]) = ("", [])
         for var backup in all {
             backup.work = line.work
@@ -172,7 +149,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func restore(from backup: DqliteBackupReader) async throws -> String {
         var backup = backup
-        backup.definitions = try self.extensions.load()
+        backup.definitions = try self.backup.extensions.load()
         let moment: DqliteBackupTime
         let databases: [DqliteBackupReader.Database]
         if let name = self.database, let file = self.file {
@@ -183,20 +160,14 @@ struct RestoreCommand: AsyncParsableCommand {
         }
         let subject =
             self.database.map(Terminal.safe) ?? "\(databases.count) database\(databases.count == 1 ? "" : "s")"
-        var notes = databases.filter { !$0.isCurrent }.map {
-            "The database \(Terminal.safe($0.name)) is older than that, because the leader's copy was damaged.\n"
-        }
-        if let time = self.time, time > moment, moment == backup.moments.last {
-            notes.append(
-                "That is the newest restore point. If there were changes until \(time), the backup lacks them.\n")
-        }
-        return "Restored \(subject) as of \(moment).\n" + notes.joined()
+        let notes: [String] = backup.doubts(about: databases, at: moment, for: self.time)
+        return (["Restored \(subject) as of \(moment)."] + notes).map { $0 + "\n" }.joined()
     }
 
     private func listing(_ settings: DqliteNodeConfiguration.ContinuousBackup) async throws -> String {
         let all =
-            try await self.moment == nil
-            ? DqliteBackupReader.all(in: settings, named: self.history) : [self.reader(settings)]
+            try await self.backup.moment == nil
+            ? DqliteBackupReader.all(in: settings, named: self.backup.history) : [self.backup.reader(settings)]
         var sections: [String] = []
         for backup in all {
             let moments = backup.moments

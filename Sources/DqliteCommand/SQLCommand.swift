@@ -1,5 +1,6 @@
 import ArgumentParser
 import DqliteClient
+import DqliteNode
 
 /// `dqlite sql`, which runs statements in a database of a running cluster.
 struct SQLCommand: AsyncParsableCommand {
@@ -18,12 +19,15 @@ struct SQLCommand: AsyncParsableCommand {
             remain committed, unless they belong to a transaction that you have started with BEGIN.
 
             With --watch, an empty line follows each result, except in JSON, which has one line for each result.
+
+            With --at or --moment, the command needs no cluster. It restores the database from a continuous backup \
+            into a private folder in TMPDIR, and can only read it.
             """)
 
     /// The most input that the command keeps, to begin again if the leader rejects the first statement.
     private static let maximumRepeatedInput = 16 << 20
 
-    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var cluster: ClusterFlags<UndecidedMembers>
 
     @Argument(help: "The name of the database.")
     var name: String
@@ -57,6 +61,18 @@ struct SQLCommand: AsyncParsableCommand {
     @Flag(help: "Print the result of one query, and each new result, until you press Ctrl-C.")
     var watch = false
 
+    @Option(
+        help: ArgumentHelp(
+            #"Read the database as it was at this time, such as 2026-03-01T02:15:00Z or "10 minutes ago"."#,
+            valueName: "time"), transform: DqliteBackupTime.parse)
+    var at: DqliteBackupTime?
+
+    @OptionGroup(title: "The backup for --at") var backup: BackupFlags
+
+    private var readsPast: Bool { self.at != nil || self.backup.moment != nil }
+    /// The name with which a session opens the database.
+    private var database: String { self.readsPast ? Self.copy.uri : self.name }
+
     var formatter: CellFormatter {
         let isTerminal = Terminal.isOutput
         return CellFormatter(
@@ -65,7 +81,17 @@ struct SQLCommand: AsyncParsableCommand {
             quotesText: self.quoteText, showsHeader: !self.noHeader)
     }
 
-    func validate() throws {
+    mutating func validate() throws {
+        if self.readsPast {
+            if self.at != nil, self.backup.moment != nil { throw ValidationError("give either --at or --moment") }
+            guard !self.watch, self.cluster.members.isEmpty else {
+                throw ValidationError("--at and --moment read a backup, so leave out --members and --watch")
+            }
+        } else {
+            // The statements would otherwise run in the cluster.
+            guard self.backup.isEmpty else { throw ValidationError("the flags for a backup need --at or --moment") }
+            try self.cluster.findMembers(isRequired: true)
+        }
         if self.raw, self.format ?? .csv != .csv { throw ValidationError("--raw needs --format csv") }
         if self.watch, self.sql == nil { throw ValidationError("--watch needs a query after the name of the database") }
         if self.watch, self.splitTransactions {
@@ -73,7 +99,9 @@ struct SQLCommand: AsyncParsableCommand {
         }
     }
 
-    func run() async throws {
+    func run() async throws { try await self.readsPast ? self.runOnPast() : self.runInCluster() }
+
+    func runInCluster() async throws {
         if self.watch, let sql = self.sql {
             let watch = try QueryWatch(Self.bytes(ofArgument: sql), formatter: self.formatter)
             return try await self.cluster.withClient(of: self.name) { try await watch.run(with: $0) }
@@ -125,10 +153,10 @@ struct SQLCommand: AsyncParsableCommand {
     func withRunner<Value: Sendable>(
         formatter: CellFormatter, _ body: (ScriptRunner) async throws -> Value
     ) async throws -> Value {
-        try await self.cluster.withConnection(to: self.name) { connection in
+        try await self.cluster.withConnection(to: self.database) { connection in
             let value: Value = try await body(
                 ScriptRunner(
-                    connection: connection, database: self.name, formatter: formatter,
+                    connection: connection, database: self.database, formatter: formatter,
                     splitsTransactions: self.splitTransactions))
             // The runner itself reports a transaction that its input has left open.
             await connection.close()

@@ -1,4 +1,5 @@
 import ArgumentParser
+import DqliteClient
 import DqliteNode
 
 /// `dqlite verify`, which looks for damage.
@@ -35,8 +36,13 @@ struct VerifyCommand: AsyncParsableCommand {
         if let dataDir { return try self.verify(directory: dataDir) }
         let line = ProgressLine("Waiting for the members to read their files")
         defer { line.end() }
-        let result = try await ClusterVerification(
-            members: self.cluster.members.flatMap(\.list).map(\.description), tls: try self.cluster.certificates())
+        let result = try await line.following(self.cluster) { status in
+            let slowest = status.members.compactMap(\.verification).max { $0.total - $0.done < $1.total - $1.done }
+            return slowest.map { ("The members read their files", $0) }
+        } during: {
+            try await ClusterVerification(
+                members: self.cluster.members.flatMap(\.list).map(\.description), tls: try self.cluster.certificates())
+        }
         line.end()
         for problem in result.problems { print(problem) }
         guard result.problems.isEmpty else { throw ExitCode.failure }

@@ -7,7 +7,8 @@ import Testing
     private static let forContributors = ["architecture", "invariants", "testing", "changing-the-protocol"]
 
     private static func pages() throws -> [String] {
-        try FileManager.default.contentsOfDirectory(atPath: Repository.root + "/docs").sorted().map { "docs/" + $0 }
+        try FileManager.default.contentsOfDirectory(atPath: Repository.root + "/docs").sorted()
+            .filter { $0.hasSuffix(".md") }.map { "docs/" + $0 }
     }
 
     /// Returns the lines of a page that are not code.

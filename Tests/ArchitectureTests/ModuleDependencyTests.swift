@@ -52,8 +52,8 @@ import Testing
         ],
         "DqliteCommand": [
             "DqliteFiles", "ArgumentParser", "CDqliteSQLite", "DqliteCertificates", "DqliteClient", "DqliteNode",
-            "DqliteProtocol", "DqliteTransport", "DqliteSQL", "Logging", "NIOCore", "NIOPosix",
-            "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
+            "DqliteProtocol", "DqliteTransport", "DqliteSQL", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+            "Dqlite", "Foundation", "FoundationEssentials", "QueryGeneration", "ServiceLifecycle", "UnixSignals",
         ],
     ]
     static let platform: Set<String> = ["Darwin", "Dispatch", "Glibc", "Musl", "Synchronization"]

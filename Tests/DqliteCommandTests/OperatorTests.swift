@@ -30,17 +30,35 @@ struct OperatorTests {
     }
 
     #if os(Linux)
-        @Test(.realTime("a terminal")) func statusFitsTheTerminal() async throws {
+        @Test(.realTime("a terminal"), arguments: [80, 160]) func statusFitsTheTerminal(width: UInt16) async throws {
             try await Node.with { node in
                 let name = String(repeating: "漢", count: 60)
                 _ = try await node.sql("CREATE TABLE t (a)", in: name)
                 let command = [Node.program, "status", "--members", node.address]
-                let terminal = try PseudoTerminal(node, hasEditor: false, command: command)
+                let terminal = try PseudoTerminal(node, hasEditor: false, command: command, width: width)
                 let text = try await terminal.wait { $0.hasSuffix("voters.\n") }
                 #expect(text.count { $0 == "漢" } == 60 && text.contains("DISK FREE") && text.contains("8.0 KiB"))
                 for line in text.split(separator: "\n") {
-                    #expect(line.count + line.count { $0 == "漢" } <= 80, "\(line)")
+                    #expect(line.count + line.count { $0 == "漢" } <= width, "\(line)")
                 }
+                #expect(text.contains(name) == (width == 160))
+            }
+        }
+
+        @Test(.realTime("a terminal"), arguments: ["", "1"]) func healthHasAColor(noColor: String) async throws {
+            try await Node.with { node in
+                let command = ["env", "NO_COLOR=\(noColor)", Node.program, "status", "--members", node.address]
+                let terminal = try PseudoTerminal(node, hasEditor: true, command: command)
+                let text = try await terminal.wait { $0.hasSuffix("voters.\n") }
+                #expect(text.contains("healthy") && text.contains("\u{1b}[32mhealthy\u{1b}[0m") == noColor.isEmpty)
+            }
+        }
+
+        @Test(.realTime("a terminal")) func topShowsEachPeriod() async throws {
+            try await Node.with { node in
+                let command = [Node.program, "top", "--watch", "--seconds", "1", "--members", node.address]
+                let terminal = try PseudoTerminal(node, hasEditor: false, command: command)
+                _ = try await terminal.wait { $0.ranges(of: "Total: 0 calls").count > 1 }
             }
         }
     #endif

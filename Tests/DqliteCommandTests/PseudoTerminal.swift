@@ -14,9 +14,9 @@
 
         /// - Parameter hasEditor: Whether the shell may use libedit.
         /// - Parameter command: A command to run instead of the shell.
-        init(_ node: Node, hasEditor: Bool, command: [String]? = nil) throws {
+        init(_ node: Node, hasEditor: Bool, command: [String]? = nil, width: UInt16 = 250) throws {
             self.hasEditor = hasEditor
-            var size = winsize(ws_row: 50, ws_col: 250, ws_xpixel: 0, ws_ypixel: 0)
+            var size = winsize(ws_row: 50, ws_col: width, ws_xpixel: 0, ws_ypixel: 0)
             try #require(openpty(&self.terminal, &self.device, nil, nil, &size) == 0)
             for descriptor in [self.terminal, self.device] { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
             _ = fcntl(self.terminal, F_SETFL, O_NONBLOCK)

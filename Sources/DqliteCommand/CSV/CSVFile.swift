@@ -1,3 +1,5 @@
+import DqliteNode
+
 /// Reads the rows of a CSV file that are not empty. It holds only a part of the file in memory.
 struct CSVFile {
     /// The separator follows from this many bytes at the start.
@@ -20,11 +22,11 @@ struct CSVFile {
     /// - Parameters:
     ///   - separator: The separator, or `nil` to find it.
     ///   - isRaw: Whether cells keep a ``FormulaMark``.
-    init(path: String, separator: UInt8?, encoding: String?, skipping rowsToSkip: Int, isRaw: Bool)
+    init(path: String, separator: UInt8?, encoding: String?, skipping rowsToSkip: Int, isRaw: Bool, work: WorkProgress)
         async throws(ScriptFailure)
     {
         let converter: TextConverter? = try encoding.map(TextConverter.init)
-        let file = try await InputFile(path: path)
+        let file = try await InputFile(path: path, work: work)
         var (start, isAtEnd) = ([UInt8](), false)
         while start.count < Self.sampleSize, !isAtEnd {
             let bytes = try await file.read()

@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteNode
 
 /// The command `.import`, which inserts the rows of a CSV file into a table.
 struct CSVImport {
@@ -49,12 +50,12 @@ struct CSVImport {
     }
 
     /// Imports all rows or none, and reports how it has read the file.
-    func run(in session: ShellSession) async throws(ScriptFailure) {
+    func run(in session: ShellSession, work: WorkProgress) async throws(ScriptFailure) {
         do throws(ScriptFailure) {
             // A pipe can take long for its first rows, and other writers need not wait for that.
             var file = try await CSVFile(
                 path: self.path, separator: self.separator, encoding: self.encoding, skipping: self.rowsToSkip,
-                isRaw: self.isRaw)
+                isRaw: self.isRaw, work: work)
             var first: [CSVRow] = []
             // The layout depends on the title, the header, and the row after it.
             while first.count < (CSVLayout.endOfTitles(in: first) ?? CSVLayout.maximumTitles) + 2,
@@ -65,7 +66,8 @@ struct CSVImport {
             guard !first.isEmpty else { throw ScriptFailure("the file has no rows") }
             let report: [String] = try await session.atomically(writes: true) {
                 () async throws(ScriptFailure) -> [String] in
-                try await self.store(first, andRestOf: &file, in: session)
+                defer { work.report("Committing the rows") }
+                return try await self.store(first, andRestOf: &file, in: session)
             }
             for line in report { StandardStreams.report(Terminal.safe(line)) }
         } catch var failure {

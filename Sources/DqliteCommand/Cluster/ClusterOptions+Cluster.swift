@@ -15,6 +15,37 @@ extension ClusterFlags {
             throw Refusal(message.split(separator: "\n").map { Terminal.safe(String($0)) }.joined(separator: "\n"))
         }
     }
+
+    /// Returns these flags with the addresses of some members too, because the given nodes may be the next to fail.
+    func adding(_ addresses: [String]) -> Self {
+        var flags = self
+        flags.members += addresses.compactMap { Addresses(argument: $0) }
+        return flags
+    }
+
+    /// Shows a report again and again, at most once per second.
+    ///
+    /// - Parameters:
+    ///   - report: Returns the text, and the addresses of the members.
+    ///   - failure: Returns the line of JSON for the reason why there is no report.
+    func watch(
+        in format: StatusFormat, _ report: (Self) async throws -> (String, [String]),
+        failure: (String) throws -> String
+    ) async throws {
+        var addresses: [String] = []
+        while true {
+            let next = ContinuousClock.now + .seconds(1)
+            var text: String
+            do {
+                (text, addresses) = try await report(self.adding(addresses))
+            } catch let refusal as Refusal {
+                text = format == .json ? try failure(refusal.description) : "\(refusal)\n"
+            }
+            if format == .table { text = Terminal.isOutput ? "\u{1b}[H\u{1b}[2J" + text : text + "\n" }
+            try show(text)
+            try await Task.sleep(until: next)
+        }
+    }
 }
 
 extension DqliteCluster {

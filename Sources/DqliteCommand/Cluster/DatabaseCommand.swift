@@ -24,7 +24,7 @@ struct DatabaseCommand: ParsableCommand {
             // The request for the names has confirmed that the leader has all committed changes.
             let databases = try await self.cluster.withCluster { try await $0.statusWithLeader().databases }
             if self.format == .json { return try show(jsonLine(databases.map(StatusJSON.Database.init))) }
-            try show(DqliteClusterStatus.table(of: databases, isTerminal: Terminal.isOutput))
+            try show(DqliteClusterStatus.listing(of: databases).text(isTerminal: Terminal.isOutput))
         }
     }
 

@@ -45,7 +45,17 @@ struct MemberCommand: ParsableCommand {
 
         func run() async throws {
             let address = self.address.list[0]
-            let id = try await self.cluster.withCluster { try await $0.add(address, as: self.role.value) }
+            let line = ProgressLine("Adding the node")
+            defer { line.end() }
+            let id = try await line.following(self.cluster) { status in
+                // The node may know itself by another address, and is then the newest member.
+                let member = status.member(named: "\(address)") ?? status.members.last
+                guard let transfer = member?.transfer else { return ("Waiting for the node to catch up", nil) }
+                return transfer.done < transfer.total ? ("Sending the data", transfer) : ("Installing the data", nil)
+            } during: {
+                try await self.cluster.withCluster { try await $0.add(address, as: self.role.value) }
+            }
+            line.end()
             try show("Node \(id) at \(address) is a \(self.role.value.rawValue).\n")
         }
     }

@@ -56,12 +56,13 @@ extension DqliteSessionList {
         }
     }
 
-    fileprivate var text: String {
+    static func listing(of sessions: [Session]) -> Listing {
         let header = ["ID", "MEMBER", "CLIENT", "DATABASE", "AGE", "STATE", "TRANSACTION", "WRITE LOCK", "STATEMENT"]
-        let rows = self.sessions.map(\.cells)
-        let table =
-            rows.isEmpty
-            ? "" : Terminal.isOutput ? Terminal.narrowTables(header, rows, key: 0) : Terminal.table(header, rows)
+        return Listing(header: header, rows: sessions.map(\.cells))
+    }
+
+    fileprivate var text: String {
+        let table = self.sessions.isEmpty ? "" : Self.listing(of: self.sessions).text(isTerminal: Terminal.isOutput)
         var notes = self.members.compactMap { member in
             member.problem.map { "The sessions of \(member.address) are missing: \($0)." }
                 ?? (member.omitted > 0 ? "\(member.address) has \(member.omitted) more sessions." : nil)

@@ -49,20 +49,11 @@ struct StatusCommand: AsyncParsableCommand {
             }
             throw ExitCode.failure
         }
-        var options = self.cluster
-        while true {
-            var text: String
-            do {
-                let status: DqliteClusterStatus
-                (status, text) = try await self.report(on: options)
-                // The nodes on the command line may be the next ones to fail.
-                options.members = self.cluster.members + status.members.compactMap { Addresses(argument: $0.address) }
-            } catch let refusal as Refusal {
-                text = self.format == .json ? try jsonLine(StatusJSON(failure: refusal.description)) : "\(refusal)\n"
-            }
-            if self.format == .table { text = Terminal.isOutput ? "\u{1b}[H\u{1b}[2J" + text : text + "\n" }
-            try show(text)
-            try await Task.sleep(for: .seconds(1))
+        try await self.cluster.watch(in: self.format) { options in
+            let (status, text) = try await self.report(on: options)
+            return (text, status.members.map(\.address))
+        } failure: {
+            try jsonLine(StatusJSON(failure: $0))
         }
     }
 

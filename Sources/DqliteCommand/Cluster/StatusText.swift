@@ -14,6 +14,17 @@ extension DqliteClusterStatus {
     /// - Parameter isTerminal: Whether the text must fit the screen. Scripts need each member and each sentence in one
     ///   line.
     func text(notes: [String], isTerminal: Bool) -> String {
+        var text = self.memberListing.text(isTerminal: isTerminal) + "\n"
+        if !self.databases.isEmpty { text += self.databaseListing.text(isTerminal: isTerminal) + "\n" }
+        let names = isTerminal && !self.databases.isEmpty ? [] : ["Databases: \(self.databaseNames)"]
+        let lines = [
+            self.identity, self.memberNotes(), self.backupSpan, self.backupProblems, notes, names, [self.summary],
+        ].joined().map(
+            Terminal.safe)
+        return text + lines.flatMap { isTerminal ? Terminal.wrapped($0) : [$0] }.map { $0 + "\n" }.joined()
+    }
+
+    var memberListing: Listing {
         let hasBackups = self.members.contains { $0.backupAge != nil }
         let header =
             ["ID", "ADDRESS", "ROLE", "HEALTH", "LAG", "CONTACT", "VERSION", "DISK FREE"]
@@ -25,18 +36,18 @@ extension DqliteClusterStatus {
             ]
             return (cells + (hasBackups ? [member.backupAge.map(Self.age)] : [])).map { $0 ?? "-" }
         }
-        var text = (isTerminal ? Terminal.narrowTables(header, rows, key: 1) : Terminal.table(header, rows)) + "\n"
-        if !self.databases.isEmpty { text += Self.table(of: self.largestDatabases, isTerminal: isTerminal) + "\n" }
-        let names = isTerminal && !self.databases.isEmpty ? [] : ["Databases: \(self.databaseNames)"]
-        let lines = [self.identity, self.memberNotes, self.backupNotes, notes, names, [self.summary]].joined().map(
-            Terminal.safe)
-        return text + lines.flatMap { isTerminal ? Terminal.wrapped($0) : [$0] }.map { $0 + "\n" }.joined()
+        return Listing(header: header, rows: rows, key: 1) { row, column in
+            guard header[column] == "HEALTH" else { return nil }
+            let health: Health = self.members[row].health
+            return health == .healthy ? .good : [.lagging, .joining].contains(health) ? .notice : .bad
+        }
     }
 
-    static func table(of databases: [Database], isTerminal: Bool) -> String {
-        let header = ["DATABASE", "SIZE", "IN FREE PAGES"]
+    var databaseListing: Listing { Self.listing(of: self.largestDatabases) }
+
+    static func listing(of databases: [Database]) -> Listing {
         let rows = databases.map { [$0.name, $0.size.map(Self.size) ?? "-", $0.freeSize.map(Self.size) ?? "-"] }
-        return isTerminal ? Terminal.narrowTables(header, rows, key: 0) : Terminal.table(header, rows)
+        return Listing(header: ["DATABASE", "SIZE", "IN FREE PAGES"], rows: rows)
     }
 
     /// The largest databases, and one entry with the sums of the others.
@@ -60,15 +71,19 @@ extension DqliteClusterStatus {
         return others > 0 ? names + ", and \(others) more" : names
     }
 
-    private var identity: [String] {
+    var identity: [String] {
         let versions = Set(self.members.compactMap(\.sqliteVersion)).sorted().joined(separator: " and ")
         return self.clusterID.map { ["Cluster: \($0), with SQLite \(versions)"] } ?? []
     }
 
-    private var memberNotes: [String] {
+    /// - Parameter remedy: Returns a sentence to add to the problem of a member.
+    func memberNotes(remedy: (Member) -> String? = { _ in nil }) -> [String] {
         var lines: [String] = []
         for member in self.members {
-            if let problem = member.problem { lines.append("\(member.address) is \(member.health): \(problem).") }
+            if let problem = member.problem {
+                lines.append(
+                    "\(member.address) is \(member.health): \(problem)." + (remedy(member).map { " " + $0 } ?? ""))
+            }
             if let warning = member.securityWarning { lines.append("\(member.address) warns: \(warning).") }
             lines += (member.warnings + member.definitionWarnings).map { "\(member.address) warns: \($0)." }
             if let mode = member.tlsMode, mode != "require" {
@@ -78,11 +93,16 @@ extension DqliteClusterStatus {
                 lines.append("\(member.address) has failed to save a backup: \(error).")
             }
         }
-        lines += self.unjoinedNodes.map { "\($0) responds, but is not a member of the cluster; its log says why." }
+        for node in self.unjoinedNodes {
+            lines.append(
+                self.waitingNodes.contains(node)
+                    ? "\(node) waits for its turn to join."
+                    : "\(node) responds, but is not a member of the cluster; its log says why.")
+        }
         return lines + self.removedNodes.map { "\($0) was removed from the cluster; use the addresses of the members." }
     }
 
-    private var backupNotes: [String] {
+    var backupSpan: [String] {
         guard let backup = self.continuousBackup else { return [] }
         var state = "Continuous backup: \(backup.location)"
         if let stored = backup.storedMilliseconds {
@@ -93,10 +113,15 @@ extension DqliteClusterStatus {
         if let lag = backup.lag.map(Self.length) ?? (backup.isBehind ? "unknown" : nil) { state += ", lag \(lag)" }
         var lines: [String] = [state]
         if let oldest = backup.oldestMilliseconds { lines.append("Oldest restore point: " + Self.time(oldest)) }
+        return lines
+    }
+
+    var backupProblems: [String] {
+        guard let backup = self.continuousBackup else { return [] }
         if let error = backup.error {
-            return lines + ["The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
+            return ["The continuous backup \(backup.isBehind ? "is behind" : "has a problem"): \(error)."]
         }
-        return backup.isBehind ? lines + ["The continuous backup is behind."] : lines
+        return backup.isBehind ? ["The continuous backup is behind."] : []
     }
 
     private static func time(_ milliseconds: UInt64) -> String {

@@ -18,7 +18,7 @@ struct TopCommand: AsyncParsableCommand {
             JSON has the keys rows, omitted (the number of rows beyond --limit), total (a row without a name), and \
             members. A row has statement and longest_database, or database. It also has calls, time_seconds, \
             longest_seconds, scanned_rows, written_pages, and errors. A member has address, and period_seconds or \
-            problem.
+            problem. With --watch, a line has only the key error while no member responds.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -28,6 +28,7 @@ struct TopCommand: AsyncParsableCommand {
     @Option(help: "The column by which to sort.") var sort = CostMeasure.time
     @Option(help: "The maximum number of rows.") var limit = 10
     @Option(help: "The output format. The table shortens long statements.") var format = StatusFormat.table
+    @Flag(help: "Show the costs of every two seconds, or of every --seconds, until you press Ctrl-C.") var watch = false
 
     func validate() throws {
         if let seconds, !(1...60).contains(seconds) { throw ValidationError("--seconds must be from 1 to 60") }
@@ -35,74 +36,31 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let costs = try await self.cluster.withCluster {
-            try await $0.costs(ofDatabases: self.databases, seconds: self.seconds)
+        guard !self.watch else {
+            return try await self.cluster.watch(in: self.format) { options in
+                let (costs, text) = try await self.report(on: options, seconds: self.seconds ?? 2)
+                return (text, costs.members.map(\.address))
+            } failure: {
+                try jsonLine(["error": $0])
+            }
         }
-        let ranked = costs.ranked(by: self.sort)
-        let rows = Array(ranked.prefix(self.limit))
-        if self.format == .json {
-            try show(jsonLine(TopJSON(costs, rows, ofDatabases: self.databases, omitted: ranked.count - rows.count)))
-        } else {
-            let notes = self.notes(costs, omitted: ranked.count - rows.count).map(Terminal.safe)
-            let lines = Terminal.isOutput ? notes.flatMap(Terminal.wrapped) : notes
-            try show(self.table(rows) + lines.map { $0 + "\n" }.joined())
-        }
+        let (costs, text) = try await self.report(on: self.cluster, seconds: self.seconds)
+        try show(text)
         if costs.members.allSatisfy({ $0.problem != nil }) { throw ExitCode.failure }
     }
 
-    private func table(_ accounts: [CostAccount]) -> String {
-        guard !accounts.isEmpty else { return "" }
-        let header =
-            ["#", "CALLS", "TIME", "LONGEST", "SCANNED", "PAGES", "ERRORS"]
-            + (self.databases ? ["DATABASE"] : ["LONGEST IN", "STATEMENT"])
-        let rows = accounts.enumerated().map { index, account -> [String] in
-            let costs = account.costs
-            let figures: [String] = [
-                "\(index + 1)", "\(costs.calls)", Self.time(costs.timeNanoseconds), Self.time(costs.longestNanoseconds),
-                "\(costs.scannedRows)", "\(costs.writtenPages)", "\(costs.errors)",
-            ]
-            return figures
-                + (self.databases ? [account.text] : [account.longestDatabase, Self.shortened(account.text)])
+    private func report(on options: ClusterOptions, seconds: Int?) async throws -> (ClusterCosts, text: String) {
+        let costs = try await options.withCluster { try await $0.costs(ofDatabases: self.databases, seconds: seconds) }
+        let ranked = costs.ranked(by: self.sort)
+        let rows = Array(ranked.prefix(self.limit))
+        let omitted: Int = ranked.count - rows.count
+        if self.format == .json {
+            return (costs, try jsonLine(TopJSON(costs, rows, ofDatabases: self.databases, omitted: omitted)))
         }
-        return (Terminal.isOutput ? Terminal.narrowTables(header, rows, key: 0) : Terminal.table(header, rows)) + "\n"
-    }
-
-    private func notes(_ costs: ClusterCosts, omitted: Int) -> [String] {
-        var notes: [String] = []
-        let periods = costs.members.compactMap(\.period)
-        if let shortest = periods.min(), let longest = periods.max() {
-            var period = DqliteSessionList.Session.time(shortest)
-            if longest > shortest * 1.1 {
-                period += " to \(DqliteSessionList.Session.time(longest)), depending on the member"
-            }
-            notes.append(
-                "Total: \(costs.total.calls) calls took \(Self.time(costs.total.timeNanoseconds)) and wrote "
-                    + "\(costs.total.writtenPages) pages in the last \(period).")
-        }
-        if omitted > 0 { notes.append("Raise --limit to see \(omitted) more.") }
-        let forgotten = costs.forgotten
-        if forgotten.calls > 0 {
-            notes.append(
-                "Members have dropped cheap rows to make room, with \(forgotten.calls) calls that took "
-                    + "\(Self.time(forgotten.nanoseconds)).")
-        }
-        return notes
-            + costs.members.compactMap { member in
-                member.problem.map { "The costs of \(member.address) are missing: \($0)." }
-            }
-    }
-
-    /// Keeps the end of a statement, where its conditions are.
-    private static func shortened(_ sql: String) -> String {
-        sql.count <= 160 ? sql : sql.prefix(78) + " … " + sql.suffix(78)
-    }
-
-    /// Returns a time with a unit, and with at least two digits.
-    private static func time(_ nanoseconds: UInt64) -> String {
-        let units: [(size: UInt64, name: String)] = [(1_000_000_000, "s"), (1_000_000, "ms")]
-        let (size, name) = units.first { nanoseconds >= $0.size } ?? (1000, "µs")
-        let tenths = nanoseconds / (size / 10)
-        return tenths < 100 ? "\(tenths / 10).\(tenths % 10)\(name)" : "\(tenths / 10)\(name)"
+        let table = ClusterCosts.listing(of: rows, ofDatabases: self.databases).text(isTerminal: Terminal.isOutput)
+        let notes = costs.notes(omitted: omitted).map(Terminal.safe)
+        let lines = Terminal.isOutput ? notes.flatMap(Terminal.wrapped) : notes
+        return (costs, (rows.isEmpty ? "" : table + "\n") + lines.map { $0 + "\n" }.joined())
     }
 }
 

@@ -1,4 +1,5 @@
 import DqliteClient
+import DqliteNode
 import DqliteSQL
 
 /// The command `.dump`, which prints the SQL that creates one state of the database.
@@ -7,16 +8,26 @@ struct DatabaseDump {
     private let hasSchema: Bool
     /// Patterns of `LIKE` for the tables.
     private let patterns: [String]
+    /// The name of a new table that gets only the rows of the dumped one, or `nil` for an ordinary dump.
+    private var copy: String?
+    private let work: WorkProgress
+    /// The printed rows, and the number of all, or zero if it is not known.
+    private var rows: (done: Int, total: Int) = (0, 0)
     private var output: [UInt8] = []
 
-    init(arguments: [String], formatter: CellFormatter) throws(ScriptFailure) {
-        let patterns = arguments.filter { $0 != "--data-only" }
+    init(arguments: [String], formatter: CellFormatter, work: WorkProgress) throws(ScriptFailure) {
+        var patterns: [String] = arguments.filter { $0 != "--data-only" }
+        self.hasSchema = patterns.count == arguments.count
+        if self.hasSchema, patterns.count == 3, let flag = patterns.dropLast().firstIndex(of: "--as") {
+            self.copy = patterns[flag + 1]
+            patterns.removeSubrange(flag...flag + 1)
+        }
         guard !patterns.contains(where: { $0.hasPrefix("--") }) else {
-            throw ScriptFailure("write .dump [--data-only] [PATTERN…]")
+            throw ScriptFailure("write .dump [--data-only] [PATTERN…], or .dump --as NAME TABLE")
         }
         self.formatter = formatter
-        self.hasSchema = patterns.count == arguments.count
         self.patterns = patterns
+        self.work = work
     }
 
     /// After an error, the output lacks its COMMIT, so that nobody can load a part of it by mistake.
@@ -30,6 +41,8 @@ struct DatabaseDump {
     private mutating func print(in session: ShellSession) async throws(ScriptFailure) {
         let objects = try await session.texts(self.listing)
         guard !objects.isEmpty || self.patterns.isEmpty else { throw ScriptFailure("no table matches the pattern") }
+        if let copy = self.copy { return try await self.print(copy, of: objects, in: session) }
+        try await self.countRows(of: objects, in: session)
         if self.hasSchema { try self.add("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;") }
         var hasVirtualTable = false
         for object in objects {
@@ -40,11 +53,40 @@ struct DatabaseDump {
                 if isVirtual { hasVirtualTable = true }
                 try self.add(isVirtual ? Self.virtualTable(name, sql) : Self.definition(name, sql))
             }
-            if !columns.isEmpty { try await self.printRows(of: name, columns: columns, in: session) }
+            if !columns.isEmpty { try await self.printRows(of: name, into: name, columns: columns, in: session) }
         }
         if hasVirtualTable { try self.add("PRAGMA writable_schema=OFF;") }
         if self.hasSchema { try self.add("COMMIT;") }
         try self.flush()
+    }
+
+    /// Prints a table without types and constraints, so that it keeps each value as it is.
+    private mutating func print(_ copy: String, of objects: [[String]], in session: ShellSession)
+        async throws(ScriptFailure)
+    {
+        guard let table = objects.first(where: { $0[0].lowercased() == self.patterns[0].lowercased() }),
+            !table[2].isEmpty
+        else { throw ScriptFailure("--as needs the whole name of an ordinary table") }
+        try await self.countRows(of: [table], in: session)
+        try self.add("BEGIN TRANSACTION;\nCREATE TABLE \(SQLLiteral.name(copy))(\(table[2]));")
+        try await self.printRows(of: table[0], into: copy, columns: table[2], in: session)
+        try self.add("COMMIT;")
+        try self.flush()
+    }
+
+    /// Finds the total for the progress, unless the database is so small that its dump ends before there is one.
+    private mutating func countRows(of objects: [[String]], in session: ShellSession) async throws(ScriptFailure) {
+        func number(_ sql: String) async throws(ScriptFailure) -> Int {
+            try await session.texts(DqliteQuery(unsafeSQL: "SELECT CAST((\(sql)) AS TEXT)")).first.flatMap {
+                Int($0[0])
+            }
+                ?? 0
+        }
+        guard try await number("SELECT * FROM pragma_page_count") > 2500 else { return }
+        self.work.report("Counting the rows")
+        for table in objects where !table[2].isEmpty {
+            self.rows.total += try await number("SELECT count(*) FROM main.\(SQLLiteral.name(table[0]))")
+        }
     }
 
     /// The name and the SQL of each object, and the list of its columns if it has rows to print. Other tables contain
@@ -87,11 +129,11 @@ struct DatabaseDump {
         return start + "IF NOT EXISTS " + sql.dropFirst(start.count) + end
     }
 
-    private mutating func printRows(of table: String, columns: String, in session: ShellSession)
+    private mutating func printRows(of table: String, into target: String, columns: String, in session: ShellSession)
         async throws(ScriptFailure)
     {
         let name = SQLLiteral.name(table)
-        let start = Array("INSERT INTO \(name) VALUES(".utf8)
+        let start = Array("INSERT INTO \(SQLLiteral.name(target)) VALUES(".utf8)
         // An index could return the rows in another order than that of their row IDs.
         let query = DqliteQuery(unsafeSQL: "SELECT \(columns) FROM main.\(name) NOT INDEXED")
         try await session.forEachRow(of: query) { row throws(ScriptFailure) in
@@ -100,6 +142,7 @@ struct DatabaseDump {
                 if cell.columnIndex > 0 { self.output.append(UInt8(ascii: ",")) }
                 SQLLiteral.append(cell, to: &self.output)
             }
+            self.rows.done += 1
             try self.add(");")
         }
     }
@@ -112,6 +155,7 @@ struct DatabaseDump {
 
     private mutating func flush() throws(ScriptFailure) {
         defer { self.output.removeAll(keepingCapacity: true) }
+        self.work.report("Printing the rows", done: self.rows.done, of: self.rows.total, countsRows: true)
         try StandardStreams.output(self.formatter.lines(self.output))
     }
 }

@@ -33,6 +33,8 @@ actor ScriptRunner {
     /// The number of files that `.read` has open.
     private var depth = 0
     private var changes = CSVChanges()
+    /// The progress of the outermost command that runs.
+    private var progress: ProgressLine?
 
     init(connection: DqliteConnection, database: String, formatter: CellFormatter, splitsTransactions: Bool) {
         self.connection = connection
@@ -333,6 +335,13 @@ actor ScriptRunner {
 
     private func run(_ command: ShellCommand) async throws(ScriptFailure) {
         let (arguments, pattern) = (command.arguments, command.pattern)
+        let outer: ProgressLine? = self.progress
+        let line: ProgressLine = outer ?? ProgressLine("Running .\(command.name)", after: .seconds(1))
+        self.progress = line
+        defer {
+            self.progress = outer
+            if outer == nil { line.end() }
+        }
         switch command.name {
         case .tables:
             try await self.printLines(
@@ -365,14 +374,17 @@ actor ScriptRunner {
             self.formatter.separator = try ShellCommand.separator(arguments.count == 1 ? arguments[0] : nil)
         case .read:
             guard arguments.count == 1 else { throw ScriptFailure("write .read FILE, with quotes if it has spaces") }
-            try await self.read(arguments[0])
+            try await self.read(arguments[0], work: line.work)
         case .dump:
             // An empty dump would pass for a backup.
             if !self.isInTransaction, await !self.databaseExists() { throw ScriptFailure(self.absence) }
-            try await DatabaseDump(arguments: arguments, formatter: self.formatter).run(in: self.session)
+            try await DatabaseDump(arguments: arguments, formatter: self.formatter, work: line.work)
+                .run(in: self.session)
         case .import:
             let file = try CSVImport(arguments: arguments, formatter: self.formatter)
-            try await self.timed { () async throws(ScriptFailure) in try await file.run(in: self.session) }
+            try await self.timed { () async throws(ScriptFailure) in
+                try await file.run(in: self.session, work: line.work)
+            }
         case .help: try StandardStreams.output(Array(ShellCommand.help.utf8))
         case .quit, .exit:
             self.hasQuit = true
@@ -381,7 +393,7 @@ actor ScriptRunner {
     }
 
     /// Runs a file up to its end, its `.quit`, or its first error.
-    private func read(_ path: String) async throws(ScriptFailure) {
+    private func read(_ path: String, work: WorkProgress) async throws(ScriptFailure) {
         guard self.depth < Self.maximumDepth else {
             throw ScriptFailure("more than \(Self.maximumDepth) files read each other")
         }
@@ -394,7 +406,7 @@ actor ScriptRunner {
             self.hasQuit = false
         }
         do throws(ScriptFailure) {
-            let file = try await InputFile(path: path)
+            let file = try await InputFile(path: path, work: work)
             var isLast = false
             while !isLast, !self.hasQuit {
                 let bytes = try await file.read()

@@ -14,6 +14,7 @@ struct ShellCommand {
         .timer on|off         Show how long each statement takes.
         .read FILE            Run the statements in a file.
         .dump [PATTERN…]      Print the tables as SQL. --data-only omits their schema.
+        .dump --as NAME TABLE Print SQL that copies the rows of a table into a new one.
         .import FILE TABLE    Insert all rows of a CSV file, or none. Its options are
                               --skip ROWS, --[no-]header, --separator CHARACTER,
                               --decimal-point, --decimal-comma, --null TEXT,

@@ -31,6 +31,12 @@ enum StandardStreams {
     /// - Returns: `false` if the reader has closed its pipe, as `head` does. This is no error, so a script continues.
     @discardableResult
     static func output(_ bytes: [UInt8], to descriptor: CInt = STDOUT_FILENO) throws(ScriptFailure) -> Bool {
+        try ProgressLine.makingRoom(for: bytes, on: descriptor) { () throws(ScriptFailure) in
+            try self.writeAll(bytes, to: descriptor)
+        }
+    }
+
+    private static func writeAll(_ bytes: [UInt8], to descriptor: CInt) throws(ScriptFailure) -> Bool {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }

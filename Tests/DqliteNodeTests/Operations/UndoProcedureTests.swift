@@ -48,10 +48,10 @@ struct UndoProcedureTests {
                 let list = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --list"))
                 #expect(list.contains("  oldest  ") && list.contains("\nbookmarks ") && !list.contains("tenant-42"))
                 for command in [
-                    "dqlite restore --from s3://bucket/prefix --time 2026-03-01T02:15:00Z bookmarks out.db",
+                    #"dqlite restore --from s3://bucket/prefix --find "SELECT count(*) > 0 FROM bookmark" bookmarks"#,
                     """
-                    sqlite3 -readonly out.db "SELECT 'BEGIN; CREATE TABLE old AS SELECT * FROM bookmark WHERE 0;'" \
-                    ".mode insert old" "SELECT * FROM bookmark" ".mode list" "SELECT 'COMMIT;'" | \
+                    dqlite sql --from s3://bucket/prefix --at 2026-03-01T02:15:00Z bookmarks \
+                    ".dump --as old bookmark" | \
                     dqlite sql --members 10.0.0.1:9001 bookmarks
                     """,
                     """
@@ -72,14 +72,11 @@ struct UndoProcedureTests {
                 try await cluster.checkData()
                 try await cluster.sql("DROP TABLE old; DROP TABLE bookmark")
                 try await cluster.run(
-                    """
-                    sqlite3 -readonly out.db \
-                    "SELECT 'BEGIN;' || sql || ';' FROM sqlite_schema WHERE name = 'bookmark'" \
-                    ".mode insert bookmark" "SELECT * FROM bookmark" ".mode list" \
-                    "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = 'bookmark' COLLATE NOCASE AND \
-                    type != 'table' AND sql NOT NULL" \
-                    "SELECT 'COMMIT;'" | dqlite sql --members 10.0.0.1:9001 bookmarks
-                    """)
+                    printed(
+                        """
+                        dqlite sql --from s3://bucket/prefix --at 2026-03-01T02:15:00Z bookmarks ".dump bookmark" | \
+                        dqlite sql --members 10.0.0.1:9001 bookmarks
+                        """))
                 try await cluster.checkData()
                 #expect(try await cluster.sql(".indexes").contains("by_url"))
                 #expect(try await cluster.sql("SELECT name FROM sqlite_schema").contains("spelled"))
