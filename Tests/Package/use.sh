@@ -23,6 +23,7 @@ install_packages /opt/packages/swift-dqlite_*.deb
 [ -z "$(find /usr /lib -name 'libswift*' -o -name swift)" ] || fail "the root file system has Swift"
 [ -z "$(find /etc -name 'dqlite*')" ] || fail "installing has enabled or configured something"
 for file in lib/systemd/system/dqlite.service share/bash-completion/completions/dqlite \
+    share/swift-dqlite/alerts.yml share/swift-dqlite/dashboard.json \
     share/swift-dqlite/proto/dqlite/envelope.proto; do
     [ -s "/usr/$file" ] || fail "/usr/$file is missing"
 done
