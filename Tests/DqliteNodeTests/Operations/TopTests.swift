@@ -112,6 +112,9 @@ struct TopTests {
             let table = try await cluster.run("dqlite top --members 10.0.0.2:9001 --sort pages")
             #expect(table.contains(#"shop\u{9b}3  CREATE TABLE [d\x1b[2J] …"#) && !table.contains("= 4711"), "\(table)")
             #expect(try await Self.top(cluster, "--seconds 1").rows.isEmpty)
+            let console = "dqlite console --members 10.0.0.1:9001 >pipe & read -r address <pipe; kill $!"
+            let address = try await cluster.run("mkfifo pipe; \(console); echo $address")
+            #expect(address.hasPrefix("http://127.0.0.1:"))
 
             // Each of two followers gets the megabyte once.
             try await cluster.wait { try await Self.metric("replication_sent_bytes_total", cluster) - sent > 2e6 }

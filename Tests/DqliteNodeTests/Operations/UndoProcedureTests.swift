@@ -47,6 +47,11 @@ struct UndoProcedureTests {
 
                 let list = try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --list"))
                 #expect(list.contains("  oldest  ") && list.contains("\nbookmarks ") && !list.contains("tenant-42"))
+                let query = """
+                    dqlite sql --from s3://bucket/prefix --at "10 minutes ago" bookmarks "SELECT count(*) FROM bookmark"
+                    """
+                let early = try await cluster.attempt(printed(query))
+                #expect(early.status == 1 && early.errors.contains("no restore point that early"))
                 for command in [
                     #"dqlite restore --from s3://bucket/prefix --find "SELECT count(*) > 0 FROM bookmark" bookmarks"#,
                     """
@@ -101,6 +106,8 @@ struct UndoProcedureTests {
                 let numbered = printed("dqlite restore --from s3://bucket/prefix --moment 4711 bookmarks out.db")
                 let restored = try await cluster.run(numbered.replacing("--moment 4711", with: "--moment \(last[0])"))
                 #expect(restored == "Restored bookmarks as of \(last[1]).\n")
+                let past = "dqlite sql --moment \(last[0]) --from s3://bucket/prefix bookmarks 'SELECT a FROM later'"
+                #expect(try await cluster.run(printed(past)).hasSuffix("kept\n"))
                 try await cluster.run(printed("dqlite restore --from s3://bucket/prefix --all restored"))
                 try await cluster.run("dqlite import --data-dir /var/lib/dqlite --all restored")
                 try cluster.start(1, 2, 3)
