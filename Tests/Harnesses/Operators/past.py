@@ -122,6 +122,8 @@ class Past:
         sql = "SELECT group_concat(id || body) FROM"
         assert copy.execute(f"{sql} old").fetchone()[0] == self.value(f"{sql} item", middle)
 
+        # A job in the background ignores SIGINT, and its commands would inherit that.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
         for number in signal.SIGINT, signal.SIGKILL:
             with subprocess.Popen(self.command("sql", *at), stdin=-1, stderr=-1, env=self.environment) as shell:
                 assert shell.stderr and b"read-only copy" in shell.stderr.readline()
@@ -139,12 +141,11 @@ class Past:
     def test_gap(self) -> None:
         """Removes a restore point, without which the later ones cannot be restored."""
         lost = sorted(self.moments)[-4]
-        sql = f"SELECT n < {self.value('SELECT n FROM step', lost)} FROM step"
-        (last, _), _ = self.find(sql)
+        sql = f"SELECT n <= {self.value('SELECT n FROM step', lost - 1)} FROM step"
         (file,) = (path for path in self.backup.glob("*/rounds/*") if int(path.name.split("-")[1]) == lost)
         file.unlink()
         numbers, text = self.find(sql)
-        assert numbers[0] == last and "gap" in text, text
+        assert numbers[0] == lost - 1 and "gap" in text, text
 
 
 def main() -> None:
@@ -164,7 +165,8 @@ def main() -> None:
         start = time.monotonic()
         steps = int(str(past.value("SELECT n FROM step", max(past.moments))))
         restore = time.monotonic() - start
-        for share in 0.9, 0.5, 0.15:
+        # In a short backup, the earliest share can be from before the first restore point with the table.
+        for share in (0.9, 0.6, 0.15) if options.points >= 100 else (0.9, 0.6):
             seconds = past.check_find(f"SELECT n <= {int(steps * share)} FROM step")
             if options.measure:
                 print(f"At {share:.0%} of {len(past.moments)} restore points: {seconds:.2f} s / {restore:.2f} s")
