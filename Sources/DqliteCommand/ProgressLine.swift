@@ -50,12 +50,15 @@ final class ProgressLine: Sendable {
     static func makingRoom<Failure>(
         for bytes: [UInt8], on descriptor: CInt, _ write: () throws(Failure) -> Bool
     ) throws(Failure) -> Bool {
-        guard self.isTerminal, let last = bytes.last, bytes.count < 64 << 10 || isatty(descriptor) == 1 else {
+        guard self.isTerminal, let last = bytes.last else { return try write() }
+        guard isatty(descriptor) == 1 else {
+            // The reader of a pipe can pause for any time, so this write must not hold the lock.
+            if bytes.count < 64 << 10 { self.removeLine() }
             return try write()
         }
         return try self.cursor.withLock { cursor throws(Failure) in
             if cursor == .progress { self.send(self.erase) }
-            cursor = last == UInt8(ascii: "\n") || isatty(descriptor) != 1 ? .lineBreak : .partOfLine
+            cursor = last == UInt8(ascii: "\n") ? .lineBreak : .partOfLine
             return try write()
         }
     }
@@ -65,10 +68,13 @@ final class ProgressLine: Sendable {
 
     /// Removes the line. Call this before the command prints its result or an error.
     func end() {
-        guard self.state.withLock({ exchange(&$0.isActive, with: false) }) else { return }
-        Self.cursor.withLock { cursor in
+        if self.state.withLock({ exchange(&$0.isActive, with: false) }) { Self.removeLine() }
+    }
+
+    private static func removeLine() {
+        self.cursor.withLock { cursor in
             guard cursor == .progress else { return }
-            Self.send(Self.erase)
+            self.send(self.erase)
             cursor = .lineBreak
         }
     }

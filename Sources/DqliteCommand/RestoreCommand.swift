@@ -89,11 +89,11 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let settings = try self.settings()
+        let settings = try self.backup.settings(file: self.settingsFile)
         let line = ProgressLine("Listing the backup")
         defer { line.end() }
         if let sql = self.find, let database = self.database {
-            let text: String = try await self.find(sql, in: database, line)
+            let text: String = try await self.find(sql, in: database, of: self.backup.reader(settings, line))
             line.end()
             return try show(text)
         }
@@ -107,10 +107,6 @@ struct RestoreCommand: AsyncParsableCommand {
             line.end()
             try show(text)
         }
-    }
-
-    func settings() throws -> DqliteNodeConfiguration.ContinuousBackup {
-        try self.backup.settings(file: self.settingsFile)
     }
 
     private func run(on backup: DqliteBackupReader) async throws -> String {

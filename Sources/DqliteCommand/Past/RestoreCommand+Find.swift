@@ -3,8 +3,8 @@ import DqliteNode
 /// `dqlite restore --find`, which searches for the last restore point at which a query was true.
 extension RestoreCommand {
     /// Returns the text of the result.
-    func find(_ sql: String, in database: String, _ line: ProgressLine) async throws -> String {
-        var backup: DqliteBackupReader = try await self.backup.reader(self.settings(), line)
+    func find(_ sql: String, in database: String, of backup: DqliteBackupReader) async throws -> String {
+        var backup: DqliteBackupReader = backup
         backup.definitions = try self.backup.extensions.load()
         let folder = try PrivateFolder()
         defer { folder.remove() }
